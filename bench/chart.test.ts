@@ -6,7 +6,7 @@ import { summarize } from './measurement.ts';
 const title = { title: 'Title', subtitle: 'Subtitle', subject: 'moldau' } as const;
 const bases = [{ name: 'kafka', title: 'than Kafka' }] as const;
 
-test('a chart names its rows and shows how many times better each is', () => {
+test('the chart labels each row and shows its ratio', () => {
   const at = { group: 'start', row: 'server', metric: 'startMs', round: 1 } as const;
   const rows = summarize([
     { ...at, system: 'moldau', value: 100 },
@@ -17,10 +17,10 @@ test('a chart names its rows and shows how many times better each is', () => {
   for (const text of ['server: start', '50×', 'than Kafka']) assert.ok(svg?.includes(text), text);
 });
 
-test('with nothing to compare there is no chart', () => {
+test('there is no chart if there is nothing to compare', () => {
   assert.equal(drawChart({ ...title, rows: [], bases }), undefined);
 });
 
-test('ratios are written short', () => {
+test('ratios are rounded for display', () => {
   assert.deepEqual([0.333, 1, 1.53, 12.4, 250.4].map(times), ['0.33×', '1×', '1.5×', '12×', '250×']);
 });

@@ -4,7 +4,7 @@ import { summarizeProfile } from './cpu-profile.ts';
 
 const frame = (functionName: string, url = '', lineNumber = -1) => ({ functionName, url, lineNumber });
 
-test('self time is summed over all call sites of a function, and idle time is kept apart', () => {
+test('self time is summed over all call sites of a function, and idle time is reported separately', () => {
   const summary = summarizeProfile(
     {
       nodes: [

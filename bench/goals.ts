@@ -16,7 +16,7 @@ const GOALS: readonly Goal[] = [
     wanted: { atLeast: 1.5 },
   },
   {
-    what: 'its CPU per GB',
+    what: 'CPU per GB of durable produce',
     row: /^librdkafka, 1 KB, 1 partition: produce$/,
     metric: 'cpuSecondsPerGb',
     wanted: { atMost: 0.6 },

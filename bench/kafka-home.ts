@@ -31,8 +31,7 @@ export async function findKafka(root: string, scratch: string): Promise<KafkaHom
   const script = join(services, 'kafka-foreground');
   if (!existsSync(script)) {
     throw new NotFound(
-      `no script that starts Apache Kafka: looked for ${script}. The bench compares with a real Kafka and takes its ` +
-        `load generators from it. Put the shared folder beside the repository, or name it in MOLDAU_SHARED.`,
+      `cannot find the script that starts Apache Kafka at ${script}. The benchmark needs Kafka for ` + 'the comparison and for its load generators. Put the shared directory beside the repository, ' + 'or set MOLDAU_SHARED.',
     );
   }
   const dist = process.env['KAFKA_DIST'] ?? join(tmpdir(), `kafka-dist-${KAFKA_VERSION}`);

@@ -6,7 +6,7 @@ import { startChild, type Child } from './child.ts';
 import { JOINED, type JobsDone, type MemberLine } from './groups/lines.ts';
 import { LOAD_CORE } from './system.ts';
 
-const root = resolve(import.meta.dirname, '..');
+const root = resolve(import.meta.dirname, '..', '..');
 /** Time allowed for a member process to start. */
 const START_MS = 10_000;
 const LOOK_MS = 20;
@@ -14,7 +14,7 @@ const LOOK_MS = 20;
 /** @param onLine receives each complete line of stdout */
 function program(name: string, args: readonly (string | number)[], onLine?: (line: string) => void): Child {
   let rest = '';
-  const file = join(import.meta.dirname, 'groups', `${name}.ts`);
+  const file = join(root, 'bench', 'groups', `${name}.ts`);
   const command = ['taskset', '-c', LOAD_CORE, process.execPath, join(root, 'tools', 'run.mjs'), file];
   return startChild([...command, ...args.map(String)], {
     cwd: root,
@@ -154,7 +154,7 @@ export async function startWorkers(
     wake();
   });
   const ended = child.exited.then(() => {
-    throw new Error(`the workers ended: ${child.tail()}`);
+    throw new Error(`the workers exited: ${child.tail()}`);
   });
   ended.catch(() => undefined);
   await Promise.race([joined.promise, ended]);

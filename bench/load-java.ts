@@ -74,7 +74,7 @@ export function parseConsumer(output: string): {
 } {
   const line = output.split('\n').findLast((text) => /^\d{4}-\d\d-\d\d /.test(text));
   const columns = line?.split(', ') ?? [];
-  if (columns.length !== 10) throw new Error(`ConsumerPerformance printed no figures:\n${output}`);
+  if (columns.length !== 10) throw new Error(`ConsumerPerformance printed no result line:\n${output}`);
   return { records: Number(columns[4]), recordsPerSecond: Number(columns[9]) };
 }
 

@@ -36,7 +36,7 @@ let count = 0;
 const one = async (): Promise<void> => {
   while (performance.now() < end) {
     const connection = await openConnection(options);
-    connection.close(clientError('CLOSED', 'it has logged in'));
+    connection.close(clientError('CLOSED', 'authentication is complete'));
     count += 1;
   }
 };

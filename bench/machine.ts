@@ -40,7 +40,7 @@ export function checkDataDir(dir: string): void {
   const name = filesystem(dir);
   if (IN_MEMORY.has(name)) {
     throw new UnsuitableDisk(
-      `${dir} is on ${name}, in memory: a sync costs nothing there. Choose a real disk with --data.`,
+      `${dir} is on ${name}, an in-memory file system where fsync is free. Choose a real disk with --data.`,
     );
   }
   const { bavail, bsize } = statfsSync(dir);

@@ -61,7 +61,7 @@ async function checkPrograms(): Promise<void> {
   for (const command of needed) {
     await run(command, { timeoutMs: PROBE_TIMEOUT_MS }).catch((cause: Error) => {
       throw new NotFound(
-        `the bench needs Linux with two cores, taskset, bash and Java 17; "${command.join(' ')}" failed: ${cause.message}`,
+        `the benchmark needs Linux with two cores, taskset, bash and Java 17; "${command.join(' ')}" ` + `failed: ${cause.message}`,
         { cause },
       );
     });
@@ -93,7 +93,7 @@ function systems(options: Options, home: KafkaHome): System[] {
 async function librdkafka(wanted: boolean, cache: string): Promise<() => LibrdkafkaLoad> {
   if (!wanted)
     return () => {
-      throw new Error('librdkafka was not asked for');
+      throw new Error('no selected group uses librdkafka');
     };
   try {
     const load = await librdkafkaLoad(import.meta.dirname, cache);
@@ -212,7 +212,7 @@ function cleanUpAtExit(dataDir: string): void {
     ['SIGHUP', 129],
   ] as const) {
     process.once(signal, () => {
-      process.stderr.write('\nbench: stopped; servers and loads are being ended, nothing is written\n');
+      process.stderr.write('\nbench: interrupted; stopping servers and load generators without writing results\n');
       process.exit(code);
     });
   }

@@ -35,7 +35,7 @@ test('a summary takes the median of each system; a ratio needs both systems', ()
   assert.equal(ratio(row, 'moldau', 'kafka-fsync'), undefined);
 });
 
-test('times better turns a ratio around where lower is better', () => {
+test('timesBetter inverts the ratio if lower is better', () => {
   const [more, less] = summarize([
     sample('moldau', 1, 10, 'recordsPerSecond'),
     sample('kafka', 1, 5, 'recordsPerSecond'),
@@ -47,7 +47,7 @@ test('times better turns a ratio around where lower is better', () => {
   assert.equal(timesBetter(less, 'moldau', 'kafka'), 0.5);
 });
 
-test('a goal is met or missed by the ratio to Kafka as shipped', () => {
+test('a goal is evaluated by the ratio to Kafka with default configs', () => {
   const rows = summarize([
     sample('moldau', 1, 16, 'recordsPerSecond'),
     sample('kafka', 1, 10, 'recordsPerSecond'),

@@ -46,16 +46,16 @@ export const METRICS = {
   commitP99: { title: 'commit p99', unit: 'ms', better: 'lower', digits: 2 },
   commitP999: { title: 'commit p99.9', unit: 'ms', better: 'lower', digits: 2 },
   stableMs: { title: 'until stable', unit: 'ms', better: 'lower', digits: 0 },
-  keptPauseMs: { title: 'longest pause of a partition that stays', unit: 'ms', better: 'lower', digits: 0 },
+  keptPauseMs: { title: 'longest pause of an unmoved partition', unit: 'ms', better: 'lower', digits: 0 },
   jobsPerSecond: { title: 'jobs', unit: 'per second', better: 'higher', digits: 0 },
   connectionsPerSecond: { title: 'new connections', unit: 'per second', better: 'higher', digits: 0 },
   cpuMsPerConnection: { title: 'server CPU', unit: 'ms per connection', better: 'lower', digits: 2 },
   diskMegabytes: { title: 'on disk at the end', unit: 'MB', better: 'lower', digits: 0 },
-  takeOverMs: { title: 'writer waits', unit: 'ms', better: 'lower', digits: 0 },
+  takeOverMs: { title: 'write outage', unit: 'ms', better: 'lower', digits: 0 },
   putsPerGb: { title: 'objects written', unit: 'per GB', better: 'lower', digits: 0 },
-  rowsPerGb: { title: 'rows kept', unit: 'per GB', better: 'lower', digits: 0 },
-  graceMegabytesPerGb: { title: 'kept for the grace period', unit: 'MB per GB', better: 'lower', digits: 0 },
-  walMegabytesPerGb: { title: "PostgreSQL's log", unit: 'MB per GB', better: 'lower', digits: 0 },
+  rowsPerGb: { title: 'rows stored', unit: 'per GB', better: 'lower', digits: 0 },
+  graceMegabytesPerGb: { title: 'retained for the grace period', unit: 'MB per GB', better: 'lower', digits: 0 },
+  walMegabytesPerGb: { title: 'PostgreSQL WAL', unit: 'MB per GB', better: 'lower', digits: 0 },
   startMs: { title: 'start', unit: 'ms', better: 'lower', digits: 0 },
   idleMegabytes: { title: 'memory idle', unit: 'MB', better: 'lower', digits: 0 },
   peakMegabytes: { title: 'memory peak', unit: 'MB', better: 'lower', digits: 0 },
@@ -94,7 +94,7 @@ export interface SummaryRow {
 }
 
 export function median(values: readonly number[]): number {
-  if (values.length === 0) throw new RangeError('no values, no median');
+  if (values.length === 0) throw new RangeError('cannot take the median of no values');
   const sorted = values.toSorted((a, b) => a - b);
   const upper = sorted[Math.floor(sorted.length / 2)] ?? 0;
   const lower = sorted[Math.floor((sorted.length - 1) / 2)] ?? 0;

@@ -9,7 +9,7 @@ test('without flags everything is measured in three rounds', () => {
   assert.deepEqual(options.systems, ['moldau', 'kafka', 'kafka-fsync']);
 });
 
-test('what is not known is refused with what is', () => {
+test('rejects invalid values and lists the valid ones', () => {
   assert.throws(() => parseOptions(['--only', 'produce,speed']), /choose from produce, consume, durable/);
   assert.throws(() => parseOptions(['--rounds', '0']), UsageError);
   assert.throws(() => parseOptions(['--scale', 'x']), UsageError);

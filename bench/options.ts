@@ -4,18 +4,18 @@ import { GROUPS, type Group } from './measurement.ts';
 import type { SystemName } from './system.ts';
 
 export const USAGE = `npm run bench [-- OPTION...]
-  --quick              one round of a quarter of the amounts: a smoke test, not a result
-  --only GROUP,...     of ${GROUPS.join(', ')}
-  --systems NAME,...   of moldau, kafka, kafka-fsync (the last two: as shipped; log.flush.interval.messages=1), which are all by default,
-                       and moldau-cluster, kafka-cluster (three brokers each)
-  --before DIR         also the Moldau of another checkout, as moldau-before: what a change has done
-  --rounds N           how often everything is measured; medians are reported (3; 1 with --quick)
-  --scale F            the amounts by this factor (1; 0.25 with --quick)
-  --out DIR            where the table, the raw figures and the chart go (bench/results)
-  --name NAME          what the files are called after the date (side-by-side)
-  --data DIR           where servers keep their data; a real disk (.cache/bench-data)
-  --note FILE          Markdown that goes into the report: what was found to limit what
-  --render FILE.json   no run: write table and chart again from a run's raw figures`;
+  --quick              smoke test: one round at a quarter of the size
+  --only GROUP,...     any of ${GROUPS.join(', ')}
+  --systems NAME,...   default: moldau, kafka (default configs), kafka-fsync (log.flush.interval.messages=1);
+                       also moldau-cluster, kafka-cluster (three brokers each)
+  --before DIR         also measure the Moldau in this checkout, as moldau-before
+  --rounds N           number of rounds; medians are reported (3; 1 with --quick)
+  --scale F            multiply the workload sizes by this factor (1; 0.25 with --quick)
+  --out DIR            directory for the report, the raw results and the chart (bench/results)
+  --name NAME          file name after the date (side-by-side)
+  --data DIR           data directory for the servers, on a real disk (.cache/bench-data)
+  --note FILE          Markdown notes to include in the report
+  --render FILE.json   regenerate the report and the chart from raw results`;
 
 const SYSTEMS = [
   'moldau',
@@ -68,7 +68,7 @@ function rounds(given: string | undefined, quick: boolean): number {
   if (given === undefined) return quick ? 1 : FULL_ROUNDS;
   const count = Number(given);
   if (!Number.isInteger(count) || count < 1 || count > MOST_ROUNDS) {
-    throw new UsageError(`--rounds ${given}: a whole number from 1 to ${MOST_ROUNDS}`);
+    throw new UsageError(`--rounds ${given}: expected an integer from 1 to ${MOST_ROUNDS}`);
   }
   return count;
 }
@@ -77,7 +77,7 @@ function scale(given: string | undefined, quick: boolean): number {
   if (given === undefined) return quick ? QUICK_SCALE : 1;
   const factor = Number(given);
   if (!(factor >= LEAST_SCALE && factor <= MOST_SCALE)) {
-    throw new UsageError(`--scale ${given}: a number from ${LEAST_SCALE} to ${MOST_SCALE}`);
+    throw new UsageError(`--scale ${given}: expected a number from ${LEAST_SCALE} to ${MOST_SCALE}`);
   }
   return factor;
 }
@@ -110,7 +110,7 @@ export function parseOptions(args: readonly string[]): Options {
   const values = parse(args);
   const name = values.name ?? (values.quick ? 'quick' : 'side-by-side');
   if (!/^[\w.-]+$/.test(name))
-    throw new UsageError(`--name ${name}: letters, digits, dots, dashes, underscores`);
+    throw new UsageError(`--name ${name}: use only letters, digits, dots, dashes and underscores`);
   return {
     groups: choose('--only', values.only, GROUPS),
     systems: values.systems === undefined ? BY_DEFAULT : choose('--systems', values.systems, SYSTEMS),

@@ -3,7 +3,7 @@ import { createServer, type AddressInfo } from 'node:net';
 import { test } from 'node:test';
 import { listenerOn } from './process-tree.ts';
 
-test('the process that listens on a port is found, over IPv4 and IPv6', async () => {
+test('finds the process that listens on a port, over IPv4 and IPv6', async () => {
   for (const host of ['127.0.0.1', '::']) {
     const server = createServer();
     await new Promise<void>((resolve) => {

@@ -35,7 +35,7 @@ interface Load {
 function wholeNumber(flag: string, text: string): number {
   const value = Number(text);
   if (!Number.isSafeInteger(value) || value < 1)
-    throw new RangeError(`--${flag} ${text}: a whole number above 0`);
+    throw new RangeError(`--${flag} ${text}: expected a positive integer`);
   return value;
 }
 
@@ -89,7 +89,7 @@ function largestProfile(dir: string): string {
   const largest = files.sort((a, b) => b.text.length - a.text.length)[0];
   if (largest === undefined) {
     throw new Error(
-      'the server wrote no profile: it has to end by itself on SIGTERM, and was perhaps killed',
+      'the server wrote no profile; it must exit cleanly on SIGTERM and may have been killed',
     );
   }
   return largest.path;

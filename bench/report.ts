@@ -29,16 +29,7 @@ export interface RunResult {
   readonly otherWork: readonly number[];
 }
 
-const HOW = `Each scenario starts a server with an empty data folder, warms it up and measures it; it is run for one system after
-the other before the next scenario begins, and all of it once a round. Figures are medians of the rounds. The server (all
-of its processes) is pinned to one core, the load to another; data is on the same disk. Java rows: Kafka's own
-ProducerPerformance and ConsumerPerformance with their defaults (acks=all, idempotent), rates without the producer's warm-up and without
-the consumer's joining. librdkafka rows: rdkafka_performance, acks=all, linger.ms=5. Latency: a librdkafka producer and
-consumer in one process at a fixed pace, linger.ms=0, counted from the moment a record was due. CPU: user and
-system time of the server by bytes of record values. Server busy: cores in use during the load; well below 1 means that the
-load was the limit. Transactions: librdkafka, linger.ms=0, a commit counted from the last produce. Compacted: segments of 16 MB, dirty at
-1 percent, the cleaner's defaults otherwise, size taken 90 s after the load. Memory: resident, idle 25 s after the start and at its peak. Start: from the spawn of the command to
-the first answer to ApiVersions, in a data folder that was set up before. 1 KB is 1,024 bytes, 1 MB and 1 GB are powers of ten.`;
+const HOW = 'Each scenario starts a server with an empty data directory, warms it up and measures it. ' + 'Every round runs each scenario on all systems before it starts the next scenario. Values are ' + 'medians of the rounds. All server processes are pinned to one core and the load to another, ' + 'and all systems use the same disk.\n\n- Java rows: Kafka\'s ProducerPerformance and ' + 'ConsumerPerformance with their defaults (acks=all, idempotent). Rates exclude the producer\'s ' + 'warm-up and the consumer\'s group join.\n- librdkafka rows: rdkafka_performance with acks=all ' + 'and linger.ms=5.\n- Latency: a librdkafka producer and consumer in one process at a fixed ' + 'rate with linger.ms=0, measured from each record\'s scheduled send time.\n- CPU: the server\'s ' + 'user and system time per GB of record values.\n- Server busy: cores in use during the load. A ' + 'value well below 1 means that the load generator was the bottleneck.\n- Transactions: ' + 'librdkafka with linger.ms=0. A commit is timed from the last produce.\n- Compacted: 16 MB ' + 'segments, a dirty ratio of 1 percent and otherwise default cleaner configs. The size is taken ' + '90 s after the load.\n- Memory: resident size, when idle 25 s after startup and at its ' + 'peak.\n- Start: time from spawn to the first ApiVersions response, with an existing data ' + 'directory.\n\n1 KB is 1,024 bytes. MB and GB are powers of ten.';
 
 export function number(value: number, digits: number): string {
   return value.toLocaleString('en', { minimumFractionDigits: digits, maximumFractionDigits: digits });
@@ -61,15 +52,14 @@ function table(
 /** Returns the subject system and the baselines that it is compared with. */
 export function comparison(result: RunResult): { subject: SystemName; bases: RunResult['systems'] } {
   const subject = result.systems.find(({ name }) => name === 'moldau') ?? result.systems.at(-1);
-  if (subject === undefined) throw new Error('a run of no systems has nothing to report');
+  if (subject === undefined) throw new Error('cannot report a run without systems');
   return { subject: subject.name, bases: result.systems.filter(({ name }) => name !== subject.name) };
 }
 
 function figures(result: RunResult, rows: readonly SummaryRow[]): string {
   const { subject, bases } = comparison(result);
   const header = [
-    'what',
-    'measure',
+    'workload', 'metric',
     ...result.systems.map(({ name }) => name),
     ...bases.map(({ name }) => `${subject} / ${name}`),
   ];
@@ -102,8 +92,8 @@ function wanted(rows: readonly SummaryRow[]): string {
     ratioText(verdict.measured),
     verdict.met ? 'yes' : '**no**',
   ]);
-  const header = ['wanted', 'row', 'ratio to Kafka as shipped', 'measured', 'met'];
-  return `## What was wanted\n\n${table(header, [false, false, false, true, false], lines)}\n`;
+  const header = ['goal', 'row', 'ratio to Kafka with default configs', 'measured', 'met'];
+  return `## Goals\n\n${table(header, [false, false, false, true, false], lines)}\n`;
 }
 
 function quietness(otherWork: readonly number[]): string {
@@ -114,7 +104,7 @@ function quietness(otherWork: readonly number[]): string {
   const text = `Other programs used ${typical} cores (median; at most ${most}) just before the scenarios.`;
   return noisy === 0
     ? text
-    : `${text} **${noisy} of ${otherWork.length} scenarios began on a machine that was not idle: their figures are noise.**`;
+    : `${text} **${noisy} of ${otherWork.length} scenarios started on a busy machine, so their ` + 'results are unreliable.**';
 }
 
 export function markdown(result: RunResult, note: string, chartFile: string | undefined): string {
@@ -131,13 +121,13 @@ export function markdown(result: RunResult, note: string, chartFile: string | un
     chartFile === undefined ? '' : `![How many times better](${chartFile})`,
     note.trim(),
     wanted(rows),
-    `## All figures\n\n${figures(result, rows)}`,
+    `## All measurements\n\n${figures(result, rows)}`,
     result.failures.length === 0
       ? ''
-      : `## What failed\n\n${result.failures
+      : `## Failures\n\n${result.failures
           .map(({ scenario, system, round, reason }) => `- ${scenario}, ${system}, round ${round}: ${reason}`)
           .join('\n')}`,
-    `## How it was measured\n\n${HOW}`,
+    `## Method\n\n${HOW}`,
   ];
   return `${parts.filter((part) => part !== '').join('\n\n')}\n`;
 }

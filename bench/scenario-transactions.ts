@@ -28,7 +28,7 @@ const WARMUP_SECONDS = 10;
 
 async function javaRows(server: Server, bench: Bench): Promise<Figure[]> {
   const size = SIZES.find(({ bytes }) => bytes === KILOBYTE);
-  if (size === undefined) throw new Error('there is no row of 1 KB');
+  if (size === undefined) throw new Error('SIZES has no entry for 1 KB');
   const { java } = bench;
   const figures: Figure[] = [];
   for (const [index, { title, settings, transactionMs }] of JAVA_ROWS.entries()) {

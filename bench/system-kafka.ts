@@ -41,7 +41,7 @@ function system(
 }
 
 export function kafka(home: KafkaHome): System {
-  return system(home, 'kafka', 'Kafka as shipped (no fsync)', []);
+  return system(home, 'kafka', 'Kafka with default configs (no fsync)', []);
 }
 
 export function kafkaFsync(home: KafkaHome): System {

@@ -78,7 +78,7 @@ export async function moldauInstalled(root: string, cache: string): Promise<Syst
   const program = await installedCommand(cache);
   return {
     name: 'moldau',
-    title: 'Moldau as it is installed',
+    title: 'Moldau as an installed package',
     start: (dir) =>
       startServer('the installed command', {
         command: (port) => [process.execPath, program, 'serve', ...flags(port, dir)],

@@ -90,7 +90,7 @@ export async function startServer(title: string, how: ServerCommand): Promise<Se
   );
   const fail = (what: string) => new Error(`${title} ${what}. The end of its output:\n${child.tail()}`);
   if (answeredAt === undefined) {
-    const reason = fail(ended ?? `did not answer on port ${port} within ${how.timeoutMs / 1000} s`);
+    const reason = fail(ended ?? `did not respond on port ${port} within ${how.timeoutMs / 1000} s`);
     await child.stop(0);
     throw reason;
   }

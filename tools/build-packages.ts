@@ -38,12 +38,12 @@ import { dependenciesOfOthers } from './package-dependencies.ts';
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 
 const DESCRIPTIONS = {
-  client: 'The Kafka client for Node: producer, consumer, admin, transactions, without native code',
-  kafkajs: "kafkajs's API over @moldau/client",
-  testing: 'A real broker in memory for tests, with a controllable clock and fault injection',
+  client: 'The Kafka client for Node.js: producer, consumer, admin and transactions, without native code',
+  kafkajs: 'The KafkaJS API on top of @moldau/client',
+  testing: 'A real in-memory broker for tests, with a controllable clock and fault injection',
   otel: 'OpenTelemetry for @moldau/client',
-  connect: "Topics into files, search engines, HDFS and back, by Kafka Connect's settings",
-  cli: 'The moldau command: a broker, and everything to do with one',
+  connect: 'Connectors between Kafka topics and files, search engines and HDFS, compatible with Kafka ' + 'Connect configs',
+  cli: 'The moldau CLI: a Kafka-compatible broker and tools for any Kafka cluster',
 } as const;
 
 type Published = keyof typeof DESCRIPTIONS;

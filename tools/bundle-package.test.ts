@@ -25,11 +25,11 @@ const importsOf = (file: string): string[] =>
     ),
   ].map(([, from]) => from!);
 
-test('an old Node is told so: the first file imports nothing of ours', () => {
+test('main.js imports only node:module, so that it can check the Node.js version', () => {
   assert.deepEqual(importsOf('main.js'), ['node:module']);
 });
 
-test('no package of ours has to be installed, and those of others are named with their versions', () => {
+test('imports no @moldau package, and declares each third-party package with a version', () => {
   const all = new Set(readdirSync(folder).flatMap(importsOf));
   const packages = [...all].filter((from) => !from.startsWith('./') && !from.startsWith('node:'));
   assert.deepEqual(
@@ -45,16 +45,16 @@ test('no package of ours has to be installed, and those of others are named with
   );
 });
 
-test('a command that administers loads neither the broker nor producers and consumers', () => {
+test('an admin command loads neither the broker nor the producer or consumer', () => {
   const { code } = loadedWith('list-', /addTopicsList/);
   assert.doesNotMatch(code, /packages\/(?:broker|client\/src\/(?:producer|consumer))\//);
 });
 
-test('a broker with its own disk loads nothing that only a cluster needs', () => {
+test('a local broker loads no cluster-only dependencies', () => {
   const { code, packages, files } = loadedWith('serve-', /addServe/);
   assert.ok(packages.has('pino') && !packages.has('pg'));
   assert.doesNotMatch(code, /node_modules\/@(?:aws-sdk|smithy)\//);
-  assert.ok(files < 70, `a start looks for ${files} files, each of which takes time`);
+  assert.ok(files < 70, `startup loads ${files} files, and each one adds latency`);
 });
 
 /** Returns everything that Node.js loads when it imports the chunk that matches `text`. */

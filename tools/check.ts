@@ -26,7 +26,7 @@ function program(command: string, ...args: string[]): () => string | undefined {
 }
 
 const checks: readonly Check[] = [
-  { name: 'format (npm run format mends it)', run: program(join(bin, 'oxfmt'), '--check', '.') },
+  { name: 'format (fix with npm run format)', run: program(join(bin, 'oxfmt'), '--check', '.') },
   {
     name: 'lint',
     run: program(
@@ -42,16 +42,16 @@ const checks: readonly Check[] = [
   },
   { name: 'types', run: program(join(bin, 'tsc'), '-p', 'tsconfig.json') },
   {
-    name: "types of the example's pages",
+    name: 'types of the example\'s web pages',
     run: program(join(bin, 'tsc'), '-p', 'examples/shop/page'),
   },
   { name: 'layers', run: () => layerProblems().join('\n') || undefined },
   {
-    name: 'generated code (npm run gen mends it)',
+    name: 'generated code (fix with npm run gen)',
     run: program(process.execPath, 'packages/protocol/gen/main.ts', '--check'),
   },
   {
-    name: 'generated pages (npm run gen mends it)',
+    name: 'generated pages (fix with npm run gen)',
     run: program(process.execPath, 'tools/generated-pages.ts', '--check'),
   },
 ];

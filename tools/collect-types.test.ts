@@ -16,7 +16,7 @@ function write(path: string, ...lines: readonly string[]): void {
   writeFileSync(file, lines.join('\n'));
 }
 
-test('what a package needs of ours is copied into it, and nothing else; what others wrote is imported as it is', () => {
+test('copies only the @moldau declarations that are needed and leaves third-party imports unchanged', () => {
   write(
     'client/src/index.d.ts',
     "/** import { b } from '@moldau/protocol/b.ts' */",
@@ -60,7 +60,7 @@ test('what a package needs of ours is copied into it, and nothing else; what oth
   assert.equal(read('client/a/a.d.ts'), "import { p } from '../../protocol/index.js';");
 });
 
-test('types of a package that nobody would have installed are an error', () => {
+test('throws if the types import an undeclared package', () => {
   write('kafkajs/src/index.d.ts', "import { x } from 'pino';");
   assert.throws(() => collectTypes(emitted, 'kafkajs', join(folder, 'types'), []), /need pino/);
 });

@@ -37,7 +37,7 @@ export function collectTypes(emitted: string, name: string, folder: string, know
         const target = targetOf(from, specifier);
         if (target === undefined) {
           if (!specifier.startsWith('node:') && !known.includes(specifier))
-            throw new Error(`the types of ${name} need ${specifier} (${from}.d.ts), which it does not name`);
+            throw new Error(`the types of ${name} need ${specifier} (${from}.d.ts), which is not one of its dependencies`);
           return before + specifier + after;
         }
         if (!seen.has(target)) waiting.push(target);

@@ -11,7 +11,7 @@ import { RECORDINGS } from './recordings.ts';
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const program = await wholeProgram(COMMANDS);
 
-test('lines of a page that type the command', () => {
+test('finds the moldau commands of a page', () => {
   const page = [
     'See `moldau topics list` and `npx moldau serve`, not `kafka-topics`.',
     '```console',
@@ -34,18 +34,18 @@ test('lines of a page that type the command', () => {
   );
 });
 
-test('what a line may have wrong', () => {
+test('reports unknown commands, unknown options and invalid values', () => {
   const told = (line: string): string | undefined => problemOf(program, line.split(' '));
   assert.equal(told('topics lst'), 'there is no command "topics lst"');
   assert.equal(told('topic ls'), undefined, 'aliases are commands');
   assert.equal(told('topics list --no-such'), 'moldau topics list has no option --no-such');
-  assert.match(told('consume a -o xml')!, /-o of moldau consume: "xml" is no choice/);
-  assert.match(told('consume a -n many')!, /-n of moldau consume: It is a whole number/);
+  assert.match(told('consume a -o xml')!, /-o of moldau consume: "xml" is not a valid choice/);
+  assert.match(told('consume a -n many')!, /-n of moldau consume: Expected an integer/);
   assert.equal(told('consume a -n'), '-n of moldau consume needs a value');
   assert.equal(told('groups lag --watch --interval=500ms g'), undefined);
 });
 
-test('every command that the documentation types exists, with its options', () => {
+test('every command line in the documentation is valid', () => {
   const pages = globSync(['README.md', 'docs/**/*.md', 'packages/*/README.md'], { cwd: root });
   let lines = 0;
   const problems: string[] = [];
@@ -60,8 +60,8 @@ test('every command that the documentation types exists, with its options', () =
   assert.deepEqual(problems, []);
 });
 
-test('docs/command.md has every recording, and its table every command', () => {
-  const page = readFileSync(join(root, 'docs/command.md'), 'utf8');
+test('the CLI reference has every recording, and its table has every command', () => {
+  const page = readFileSync(join(root, 'docs/reference/cli.md'), 'utf8');
   for (const [name, lines] of Object.entries(RECORDINGS)) {
     const section = page.split(`generated: recording ${name} -->`)[1] ?? '';
     for (const line of lines)
@@ -70,7 +70,7 @@ test('docs/command.md has every recording, and its table every command', () => {
         `the recording "${name}" lacks: ${line}; run tools/record-command.ts`,
       );
   }
-  const table = page.slice(0, page.indexOf('## Which cluster'));
+  const table = page.slice(0, page.indexOf('## Connecting to a cluster'));
   for (const [name, entry] of Object.entries(COMMANDS)) {
     const row = table
       .split('\n')

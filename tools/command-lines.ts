@@ -89,7 +89,7 @@ function splitOnce(word: string): [string, string | undefined] {
 function problemOfValue(option: Option, value: string): string | undefined {
   if (/^[A-Z…]+$/.test(value)) return undefined;
   if (option.argChoices !== undefined)
-    return option.argChoices.includes(value.split('|')[0]!) ? undefined : `"${value}" is no choice`;
+    return option.argChoices.includes(value.split('|')[0]!) ? undefined : `"${value}" is not a valid choice`;
   if (option.parseArg === undefined) return undefined;
   try {
     option.parseArg(value, undefined);

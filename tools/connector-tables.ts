@@ -12,7 +12,7 @@ import { MEANT } from '../test/connect/rest/meant-differences.ts';
 import { markdownTable } from './replace-section.ts';
 
 function table(settings: Settings): string {
-  return markdownTable(['Setting', 'What it says', 'Default'], rowsOf(settings));
+  return markdownTable(['Config', 'Description', 'Default'], rowsOf(settings));
 }
 
 function rowsOf(settings: Settings): readonly (readonly string[])[] {
@@ -25,12 +25,12 @@ function rowsOf(settings: Settings): readonly (readonly string[])[] {
 
 function defaultOf(setting: Setting): string {
   const { default: value } = setting;
-  if (value === undefined) return setting.optional ? '' : '**needed**';
+  if (value === undefined) return setting.optional ? '' : '**required**';
   const text = Array.isArray(value) ? value.join(',') : `${value as string | number | boolean}`;
   if (text === '') return '';
   // The actual default is a path on this machine.
   return text.endsWith('/moldau-connect')
-    ? 'one for temporary files'
+    ? 'a temporary directory'
     : `\`${text.replaceAll('\n', String.raw`\n`)}\``;
 }
 
@@ -44,7 +44,7 @@ function tableOf(
     [`**${name}**`, capital(doc), ''],
     ...rowsOf(settings),
   ]);
-  return markdownTable(['Name, settings', 'What it does', 'Default'], rows);
+  return markdownTable(['Name and configs', 'Description', 'Default'], rows);
 }
 
 export const CONNECTOR_SECTIONS: Readonly<Record<string, () => string>> = {
@@ -52,7 +52,7 @@ export const CONNECTOR_SECTIONS: Readonly<Record<string, () => string>> = {
   'all-sources': () => table(SOURCE_SETTINGS),
   converters: () => {
     const names = markdownTable(
-      ['Name', "Kafka Connect's class", 'What it reads and writes'],
+      ['Name', 'Kafka Connect class', 'Data format'],
       CONVERTERS.map(({ name, classes, doc }) => [`\`${name}\``, `\`${classes.join()}\``, capital(doc)]),
     );
     const own = CONVERTERS.map((converter) => ({
@@ -63,7 +63,7 @@ export const CONNECTOR_SECTIONS: Readonly<Record<string, () => string>> = {
     })).filter(({ settings }) => Object.keys(settings).length > 0);
     return `${names}\n\n${tableOf(own)}\n\nAll converters that use a schema registry also have these configs:\n\n${table(REGISTRY_SETTINGS)}`;
   },
-  transforms: () => `${tableOf(TRANSFORMS)}\n\nEach has these besides:\n\n${table(OF_ALL_TRANSFORMS)}`,
+  transforms: () => `${tableOf(TRANSFORMS)}\n\nEvery transform also has these configs:\n\n${table(OF_ALL_TRANSFORMS)}`,
   predicates: () => tableOf(PREDICATES),
   connectors: () =>
     CONNECTORS.map(
@@ -75,7 +75,7 @@ export const CONNECTOR_SECTIONS: Readonly<Record<string, () => string>> = {
 export const REST_SECTIONS: Readonly<Record<string, () => string>> = {
   'rest-differences': () =>
     markdownTable(
-      ['Call', 'What differs'],
+      ['Call', 'Difference'],
       MEANT.map(({ calls, reason }) => [capital(calls.join('; ')), reason]),
     ),
 };

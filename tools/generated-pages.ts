@@ -13,10 +13,10 @@ import { STORAGE_SECTIONS } from './storage-limits.ts';
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const PAGES: Readonly<Record<string, Readonly<Record<string, () => string>>>> = {
-  'docs/configuration.md': SETTINGS_SECTIONS,
-  'docs/compatibility.md': { ...API_SECTIONS, ...CONFORMANCE_SECTIONS },
-  'docs/connect/from-kafka-connect.md': REST_SECTIONS,
-  'docs/connect/settings.md': CONNECTOR_SECTIONS,
+  'docs/reference/configuration.md': SETTINGS_SECTIONS,
+  'docs/reference/compatibility.md': { ...API_SECTIONS, ...CONFORMANCE_SECTIONS },
+  'docs/guides/connect/migrating-from-kafka-connect.md': REST_SECTIONS,
+  'docs/reference/connector-configs.md': CONNECTOR_SECTIONS,
   'docs/operations.md': { ...MEMORY_SECTIONS, ...STORAGE_SECTIONS },
 };
 

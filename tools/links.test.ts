@@ -9,7 +9,7 @@ import { brokenLinks } from './links.ts';
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const INSTALLED = ['node_modules', '.cache', 'data'];
 
-test('every relative link in the documents leads somewhere', () => {
+test('every relative link in the documentation resolves', () => {
   const pages = globSync('**/*.md', {
     cwd: root,
     exclude: (name) => INSTALLED.includes(name) || INSTALLED.some((folder) => name.endsWith(`/${folder}`)),
@@ -18,7 +18,7 @@ test('every relative link in the documents leads somewhere', () => {
   assert.deepEqual(brokenLinks(root, pages), []);
 });
 
-test('missing files, missing headings and ways out of the project are found; code and the web are left alone', () => {
+test('reports missing files, missing headings and links outside the repository, and ignores code and URLs', () => {
   const folder = mkdtempSync(join(tmpdir(), 'moldau-links-'));
   try {
     mkdirSync(join(folder, 'docs'));

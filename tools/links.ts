@@ -20,7 +20,7 @@ export function brokenLinks(root: string, pages: readonly string[]): string[] {
 function linkProblem(root: string, page: string, link: string): string | undefined {
   const [path = '', heading] = link.split('#', 2);
   const target = path === '' ? join(root, page) : resolve(join(root, dirname(page)), decodeURI(path));
-  if (path.startsWith('/') || relative(root, target).startsWith('..')) return 'leads out of the project';
+  if (path.startsWith('/') || relative(root, target).startsWith('..')) return 'points outside the repository';
   if (!existsSync(target)) return 'there is no such file';
   if (heading === undefined || statSync(target).isDirectory()) return undefined;
   return headingsOf(readFileSync(target, 'utf8')).has(decodeURI(heading))

@@ -7,10 +7,10 @@ import { logLines } from './log-lines.ts';
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 
-test('docs/operations.md says of every warning and error what it means', () => {
+test('the operations documentation explains every warning and error log message', () => {
   const page = readFileSync(join(root, 'docs', 'operations.md'), 'utf8');
   const lines = logLines(root);
-  assert.ok(lines.length > 10, 'the lines were found');
+  assert.ok(lines.length > 10, 'log messages were found');
   const missing = lines.filter(({ message }) => !page.includes(message.replace(/[:\s]+$/, '')));
   assert.deepEqual(missing, []);
 });

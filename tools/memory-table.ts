@@ -12,11 +12,11 @@ export const MEMORY_SECTIONS: Readonly<Record<string, () => string>> = {
   'memory of the process': () => {
     const { settings } = brokerSettingsFrom('', []);
     return markdownTable(
-      ['machine or container', '`moldau.memory.max.bytes`', 'the process takes at most'],
+      ['machine or container', '`moldau.memory.max.bytes`', 'maximum process memory'],
       MACHINES.map((machine, i) => {
         // By default, Node.js limits the heap to a quarter of the machine's memory.
         const memoryMaxBytes = suitableMemory(machine * MB, (machine * MB) / 4);
-        const more = i === MACHINES.length - 1 ? ' and more' : '';
+        const more = i === MACHINES.length - 1 ? ' or more' : '';
         const sum = memorySum({ ...settings, memoryMaxBytes });
         return [megabytes(machine * MB) + more, megabytes(memoryMaxBytes), megabytes(sum)];
       }),

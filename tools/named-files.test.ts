@@ -8,13 +8,13 @@ import { missingFiles } from './named-files.ts';
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 
-test('every source file that a document names is there', () => {
+test('every source file mentioned in the documentation exists', () => {
   const pages = globSync(['*.md', 'docs/**/*.md', 'bench/*.md', 'test/*/*.md'], { cwd: root });
   assert.ok(pages.length > 20, 'the documents were found');
   assert.deepEqual(missingFiles(root, pages), []);
 });
 
-test('a name is looked for by the end of its path; stand-ins are left alone', () => {
+test('matches names by path suffix and ignores placeholders', () => {
   const folder = mkdtempSync(join(tmpdir(), 'moldau-names-'));
   try {
     mkdirSync(join(folder, 'packages', 'a', 'src', 'log'), { recursive: true });
@@ -33,7 +33,7 @@ test('a name is looked for by the end of its path; stand-ins are left alone', ()
   }
 });
 
-test('the map in ARCHITECTURE.md has every folder of the packages that it shows from inside', () => {
+test('the map in ARCHITECTURE.md lists every directory of the broker, client and connect packages', () => {
   const map = readFileSync(join(root, 'ARCHITECTURE.md'), 'utf8');
   const folders = globSync('packages/{broker,client,connect}/src/*/', { cwd: root });
   const missing = folders.filter(

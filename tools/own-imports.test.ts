@@ -8,7 +8,7 @@ import { ownImport } from './own-imports.ts';
 
 const root = dirname(import.meta.dirname);
 
-test('what our sources import is found where Node finds it', () => {
+test('resolves Moldau sources to the same files as Node.js', () => {
   const importer = pathToFileURL(join(root, 'packages', 'broker', 'src', 'broker.ts')).href;
   assert.equal(ownImport('../testing/x.ts', importer), new URL('../testing/x.ts', importer).href);
   const packages = globSync('packages/*/package.json', { cwd: root });
@@ -25,7 +25,7 @@ test('what our sources import is found where Node finds it', () => {
   }
 });
 
-test('packages of others, and of Node, are left to Node', () => {
+test('leaves third-party and built-in modules to Node.js', () => {
   for (const specifier of ['node:fs', 'pino', '@moldau/broker', '@moldau/broker.ts', '#x'])
     assert.equal(ownImport(specifier, import.meta.url), undefined, specifier);
 });

@@ -15,7 +15,7 @@ import { replaceSection } from './replace-section.ts';
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const MAIN = join(root, 'packages/cli/bin/moldau.mjs');
-const PAGE = join(root, 'docs/command.md');
+const PAGE = join(root, 'docs/reference/cli.md');
 const COLUMNS = 100;
 
 const ESCAPE = '\u001b';

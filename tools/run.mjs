@@ -47,7 +47,7 @@ async function installOnce() {
   for (let said = false; !installed(); await setTimeout(200)) {
     if (isTaken(lock)) {
       if (!said)
-        process.stderr.write('moldau: another process installs the dependencies; waiting for it ...\n');
+        process.stderr.write('moldau: another process is installing the dependencies; waiting for it ...\n');
       said = true;
       continue;
     }
@@ -84,7 +84,7 @@ function isTaken(lock) {
 }
 
 function install() {
-  process.stderr.write('moldau: installing dependencies (npm ci), once ...\n');
+  process.stderr.write('moldau: installing dependencies (npm ci) ...\n');
   const npm = process.platform === 'win32' ? 'npm.cmd' : 'npm';
   // Send npm's output to stderr, because scripts read the `READY` line from stdout.
   const result = spawnSync(npm, ['ci', '--no-audit', '--no-fund', '--loglevel=error'], {
@@ -138,8 +138,8 @@ if (process.versions.node === pinned) {
 } else {
   if (!existsSync(pinnedNode)) {
     process.stderr.write(
-      `moldau: no Node ${pinned} for ${process.platform}-${process.arch} was installed. ` +
-        `npm was perhaps run with --omit=optional; run "npm ci --include=optional".\n`,
+      `moldau: Node.js ${pinned} for ${process.platform}-${process.arch} is not installed. ` +
+        `npm may have been run with --omit=optional. Run "npm ci --include=optional".\n`,
     );
     process.exit(1);
   }

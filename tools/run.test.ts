@@ -15,15 +15,15 @@ if (readFileSync('calls', 'utf8') === 'npm ci\\n') {
     stdio: ['ignore', 'ignore', 'pipe'],
     detached: true,
   });
-  second.stderr.once('data', (said) => {
-    appendFileSync('said', said);
+  second.stderr.once('data', (output) => {
+    appendFileSync('output', output);
     process.exit();
   });
 }
 `;
 
 test(
-  'two that start at once on a fresh clone install once',
+  'two concurrent runs on a fresh clone install only once',
   { skip: process.platform === 'win32' },
   async (t) => {
     const root = mkdtempSync(join(tmpdir(), 'moldau-run-'));
@@ -56,6 +56,6 @@ test(
       calls.filter((call) => call !== 'second'),
       ['npm ci', 'first'],
     );
-    assert.match(readFileSync(join(root, 'said'), 'utf8'), /another process installs the dependencies/);
+    assert.match(readFileSync(join(root, 'output'), 'utf8'), /another process is installing the dependencies/);
   },
 );

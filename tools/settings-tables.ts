@@ -4,7 +4,7 @@ import type { SettingDefinition, SettingDefinitions } from '@moldau/broker/setti
 import { markdownTable } from './replace-section.ts';
 
 const OURS = 'moldau.';
-const HEADS = ['setting', 'type', 'default', 'valid', 'changed at runtime', 'what it does'];
+const HEADS = ['config', 'type', 'default', 'valid', 'dynamic', 'description'];
 
 const honoured = (definitions: SettingDefinitions): SettingDefinition[] =>
   [...definitions.values()].filter((setting) => setting.honoured && setting.internal !== true);
@@ -41,8 +41,8 @@ export const SETTINGS_SECTIONS: Readonly<Record<string, () => string>> = {
   'topic settings': () => table(honoured(TOPIC_SETTINGS)),
   'settings without effect': () =>
     [
-      `Of a broker: ${names(BROKER_SETTINGS)}.`,
-      `Of a topic: ${names(TOPIC_SETTINGS)}.`,
-      `Of a group: ${names(GROUP_SETTINGS)}.`,
+      `Broker configs: ${names(BROKER_SETTINGS)}.`,
+      `Topic configs: ${names(TOPIC_SETTINGS)}.`,
+      `Group configs: ${names(GROUP_SETTINGS)}.`,
     ].join('\n\n'),
 };

@@ -12,26 +12,26 @@ export const STORAGE_SECTIONS: Readonly<Record<string, () => string>> = {
   'storage limits': () => {
     const settings = DEFAULT_LOCAL_LOG_SETTINGS;
     return markdownTable(
-      ['limit', 'default', 'what a full one does'],
+      ['limit', 'default', 'when it is reached'],
       [
         ['write-ahead log', megabytes(settings.walMaxBytes), 'commits wait for a checkpoint'],
         [
-          'records in memory and in no segment',
+          'records in memory that are not yet in a segment',
           megabytes(settings.pressureBytes),
-          "producers' connections are not read until half of it is written",
+          'producer connections are paused until half of the data is written',
         ],
-        ['the same, beyond all holding back', megabytes(settings.unwrittenMaxBytes), 'KAFKA_STORAGE_ERROR'],
-        ['newest records kept in memory', megabytes(settings.tailMaxBytes), 'the oldest go'],
-        ['records read from segments, kept in memory', megabytes(settings.readCacheBytes), 'the oldest go'],
+        ['the same, hard limit', megabytes(settings.unwrittenMaxBytes), 'KAFKA_STORAGE_ERROR'],
+        ['recent records cached in memory', megabytes(settings.tailMaxBytes), 'the oldest are evicted'],
+        ['read cache for segment data', megabytes(settings.readCacheBytes), 'the oldest are evicted'],
         [
           'open segment files',
-          `${settings.maxOpenFiles}; less where the system's limit on open files is below 8,160: an eighth of it`,
-          'the one that was not used for the longest time is closed',
+          `${settings.maxOpenFiles}, or an eighth of the open file limit if that limit is below 8,160`,
+          'the least recently used file is closed',
         ],
         [
-          'segments of a partition that hold less than 64 KB',
+          'segments smaller than 64 KB, per partition',
           String(MANY_SEGMENTS),
-          'the next ones hold at least that, whatever `segment.ms`, `segment.bytes` and timestamps say',
+          'further segments hold at least 64 KB, regardless of `segment.ms`, `segment.bytes` and timestamps',
         ],
       ],
     );
@@ -39,36 +39,36 @@ export const STORAGE_SECTIONS: Readonly<Record<string, () => string>> = {
   'storage limits of a cluster': () => {
     const settings = DEFAULT_SHARED_LOG_SETTINGS;
     return markdownTable(
-      ['limit', 'default', 'what a full one does'],
+      ['limit', 'default', 'when it is reached'],
       [
         [
-          'records in memory that PostgreSQL has not confirmed',
+          'records in memory that are not yet committed in PostgreSQL',
           megabytes(settings.pressureBytes),
-          "producers' connections are not read until half of it is",
+          'producer connections are paused until half of the data is committed',
         ],
-        ['the same, beyond all holding back', megabytes(settings.unwrittenMaxBytes), 'KAFKA_STORAGE_ERROR'],
-        ['newest records kept in memory', megabytes(settings.tailMaxBytes), 'the oldest go'],
+        ['the same, hard limit', megabytes(settings.unwrittenMaxBytes), 'KAFKA_STORAGE_ERROR'],
+        ['recent records cached in memory', megabytes(settings.tailMaxBytes), 'the oldest are evicted'],
         [
-          'records read from the store, kept in memory',
+          'read cache for object storage',
           megabytes(settings.readCacheBytes + settings.objectBlockBytes),
-          'those that were not read for the longest time go',
+          'the least recently used are evicted',
         ],
         [
-          'records that PostgreSQL itself takes',
-          `${megabytes(settings.inlineMaxBytes)} a commit, ${megabytes(settings.inlineBytesPerSecond)} a second`,
-          'the others are written to the object store first',
+          'records stored inline in PostgreSQL',
+          `${megabytes(settings.inlineMaxBytes)} per commit, ${megabytes(settings.inlineBytesPerSecond)} per second`,
+          'further records are written to object storage first',
         ],
         [
-          'records that lie in the journal of PostgreSQL, and in memory beside it',
+          'records in the PostgreSQL journal, also held in memory',
           megabytes(settings.settleBytes),
-          'they are put where they belong; with twice as many commits wait for that',
+          'the journal is materialized; at twice the limit, commits wait for that',
         ],
         [
-          'one object of new records; of merged ones',
+          'size of an object of new records; of a merged object',
           `${megabytes(settings.objectMaxBytes)}; ${megabytes(settings.mergedMaxBytes)}`,
-          'another one begins',
+          'a new object is started',
         ],
-        ['objects being written', String(settings.maxUploads), 'records wait for the next one'],
+        ['concurrent uploads', String(settings.maxUploads), 'records wait for the next upload'],
       ],
     );
   },

@@ -31,12 +31,12 @@ const FILES: readonly (readonly [name: string, body: string, passed: number, fai
     1,
     /✖ two .*\n.*(did not finish|timed out)/,
   ],
-  ['ending', `test('one', () => process.exit(0));`, 0, /ending.* its process ended with status 0/],
+  ['ending', `test('one', () => process.exit(0));`, 0, /ending.* its process exited with status 0/],
   ['next', `test('one', () => {});`, 1],
-  ['own.alone', `const { seen } = globalThis; test('one', () => assert.equal(seen, undefined));`, 1],
+  ['own.isolated', `const { seen } = globalThis; test('one', () => assert.equal(seen, undefined));`, 1],
 ];
 
-test('a failure of any kind fails its own file alone, and is told', async (t) => {
+test('any kind of failure is reported and affects only its own file', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'moldau-test-files-'));
   t.after(() => rmSync(folder, { recursive: true }));
   const files = FILES.map(([name, body]) => {

@@ -66,6 +66,6 @@ async function runQueue(queue: string[], { longestMs, graceMs, onReport }: TestR
   const [status, signal] = await ended;
   clearTimeout(timer);
   if (file === undefined) return;
-  const failure = `✖ ${file}: its process ended with ${signal ?? `status ${status}`}\n`;
+  const failure = `✖ ${file}: its process exited with ${signal ?? `status ${status}`}\n`;
   onReport(file, { ms: performance.now() - begun, passed: 0, skipped: 0, failures: [failure] });
 }

@@ -33,7 +33,7 @@ async function end(before: number): Promise<void> {
   await setImmediate();
   const latest = performance.now() + LONGEST_END_MS;
   for (let pause = 1; running().length > before; pause *= 2) {
-    if (performance.now() > latest) throw new Error(`something is left running: ${running().join(', ')}`);
+    if (performance.now() > latest) throw new Error(`the test file leaked resources: ${running().join(', ')}`);
     await sleep(pause);
   }
   // node:test sets the exit code when an error belongs to no running test.

@@ -27,15 +27,15 @@ import type { LoadName, WorkerResult } from './worker.ts';
 import { prepareWorkplace } from './workplace.ts';
 
 export const CLIENT_USAGE = `npm run bench -- client [OPTION...]
-  --libraries NAME,...  of moldau, kafkajs, platformatic, confluent
-  --systems NAME,...    brokers: of kafka, moldau
-  --loads NAME,...      of batches, pipelined, awaited, consume
-  --sizes BYTES,...     of 100, 1024, 10240
-  --rounds N            medians are reported, with the least and the most (4: everyone comes first once)
-  --scale F             the amounts by this factor (1)
-  --name NAME           what the files are called after the date (clients)
-  --out DIR             where they go (bench/results)
-  --note FILE           Markdown that goes into the report`;
+  --libraries NAME,...  any of moldau, kafkajs, platformatic, confluent
+  --systems NAME,...    brokers: any of kafka, moldau
+  --loads NAME,...      any of batches, pipelined, awaited, consume
+  --sizes BYTES,...     any of 100, 1024, 10240
+  --rounds N            number of rounds (4, so that each library runs first once)
+  --scale F             multiply the workload sizes by this factor (1)
+  --name NAME           file name after the date (clients)
+  --out DIR             output directory (bench/results)
+  --note FILE           Markdown notes to include in the report`;
 
 const root = resolve(import.meta.dirname, '..', '..');
 const LIBRARIES = ['moldau', 'kafkajs', 'platformatic', 'confluent'] as const;
@@ -174,7 +174,7 @@ function told(result: CellResult): string {
   const [own, broker] = [result.cpuSeconds, result.brokerCpuSeconds ?? 0].map((used) =>
     (used / result.seconds).toFixed(2),
   );
-  return `${rate}/s${latency}, ${cpu} CPU s per million, ${Math.round(result.peakBytes / 1e6)} MB, core ${own}, broker's ${broker}`;
+  return `${rate}/s${latency}, ${cpu} CPU s per million, ${Math.round(result.peakBytes / 1e6)} MB, ` + `client core ${own}, broker core ${broker}`;
 }
 
 async function cell(of: Cell, keep: (library: Library, result: CellResult | Error) => void): Promise<void> {
@@ -280,7 +280,7 @@ export async function clientBench(
   const values = parse(args);
   const rounds = Number(values.rounds ?? 4);
   const scale = Number(values.scale ?? 1);
-  if (!(rounds >= 1) || !(scale > 0)) throw new UsageError('--rounds and --scale are numbers above 0');
+  if (!(rounds >= 1) || !(scale > 0)) throw new UsageError('--rounds and --scale must be positive numbers');
   const plan: Plan = {
     libraries: chosen('--libraries', values.libraries, LIBRARIES),
     systems: chosen('--systems', values.systems, ['kafka', 'moldau']),

@@ -25,12 +25,12 @@ function page(samples: readonly ClientSample[]): string {
   };
   return clientReport(
     { date: '2026-01-02', name: 'clients', rounds: 3, scale: 1, machine, samples, failures: [] },
-    'What was found.',
+    'A note.',
   );
 }
 
 describe('clientReport', () => {
-  it('shows medians with the least and the most, and ours by the best of the others', () => {
+  it('shows medians with their range, and the ratio to the best other library', () => {
     const text = page([
       sample('kafkajs', 1, { seconds: 4 }),
       sample('moldau', 1, { seconds: 1 }),
@@ -45,7 +45,7 @@ describe('clientReport', () => {
     assert.match(text, /^\| broker \| size \| measure \| moldau \| kafkajs \| other \|/m);
   });
 
-  it('names each line in which ours is behind, with who was the limit and whether the rounds overlap', () => {
+  it('lists each row in which Moldau is worse, with the bottleneck and whether the rounds overlap', () => {
     const text = page([
       sample('moldau', 1, { seconds: 2, cpuSeconds: 0.6, brokerCpuSeconds: 1.94 }),
       sample('moldau', 2, { seconds: 2, cpuSeconds: 0.6, brokerCpuSeconds: 1.94 }),
@@ -53,18 +53,18 @@ describe('clientReport', () => {
       sample('other', 1, { seconds: 1.5, cpuSeconds: 0.7, peakBytes: 90e6 }),
       sample('other', 2, { seconds: 1.5, cpuSeconds: 0.7, peakBytes: 90e6 }),
     ]);
-    assert.match(text, /Behind the best of the others in 3 of 4 lines/);
+    assert.match(text, /Worse than the best of the others in 3 of 4 rows/);
     assert.match(
       text,
-      /^- consume, 1 KB on kafka, records\/s: 0\.75 of other: the broker was the limit \(ours used 0\.30 of its core, the broker 0\.97 of its own\); the rounds overlap$/m,
+      /^- consume, 1 KB on kafka, records\/s: 0\.75 of other: the broker was the bottleneck \(client core 0\.30, broker core 0\.97\); the rounds overlap$/m,
     );
     assert.match(text, /^- consume, 1 KB on kafka, peak memory, MB: 1\.11 of other$/m);
   });
 
-  it('tells how busy the cores were without calling it better or worse', () => {
+  it('shows core utilization without a ratio', () => {
     const text = page([sample('moldau', 1, {}), sample('other', 1, { cpuSeconds: 0.9 })]);
-    assert.match(text, /^\| kafka \| 1 KB \| own core, busy \| 0\.50 \| 0\.90 \| {2}\|$/m);
-    assert.match(text, /^\| kafka \| 1 KB \| broker's core, busy \| 0\.95 \| 0\.95 \| {2}\|$/m);
-    assert.doesNotMatch(text, /Where ours is behind/);
+    assert.match(text, /^\| kafka \| 1 KB \| client core, busy \| 0\.50 \| 0\.90 \| {2}\|$/m);
+    assert.match(text, /^\| kafka \| 1 KB \| broker core, busy \| 0\.95 \| 0\.95 \| {2}\|$/m);
+    assert.doesNotMatch(text, /Where Moldau's client is worse/);
   });
 });

@@ -65,8 +65,8 @@ const MEASURES: readonly Measure[] = [
     better: 'lower',
   },
   { title: 'peak memory, MB', of: (result) => result.peakBytes / 1e6, digits: 0, better: 'lower' },
-  { title: 'own core, busy', of: ownCore, digits: 2, better: undefined },
-  { title: "broker's core, busy", of: brokerCore, digits: 2, better: undefined },
+  { title: 'client core, busy', of: ownCore, digits: 2, better: undefined },
+  { title: 'broker core, busy', of: brokerCore, digits: 2, better: undefined },
 ];
 
 function ownCore({ cpuSeconds, seconds }: CellResult): number {
@@ -80,18 +80,13 @@ function brokerCore({ brokerCpuSeconds, seconds }: CellResult): number | undefin
 const SUBJECT = 'moldau';
 
 const TITLES: Readonly<Record<LoadName, string>> = {
-  batches: 'Many records a call',
-  pipelined: 'One record a call, 10,000 calls under way',
-  awaited: 'One record a call, each awaited',
+  batches: 'Many records per call',
+  pipelined: 'One record per call, 10,000 calls in flight',
+  awaited: 'One record per call, each awaited',
   consume: 'Consuming from the beginning',
 };
 
-const HOW = `The broker is pinned to one core, the library's process to the other; both use the same disk. Topics have 6 partitions, records no
-key, acks=all. kafkajs and platformatic have no linger: one send is one request. confluent: linger.ms=5 (0 when awaited), idempotent.
-The order of the libraries moves on by one with each cell and each round; before each cell the library that comes last does half of the load, which is thrown away: it
-warms the broker up. A fifth of the records, sent before (3,000 of the awaited load), warms a producer up; a consumer counts from its first record. CPU is that of the
-library's process. Peak memory is resident. Figures are medians of the rounds, with the least and the most of them. The last column divides ours by the best of the
-others: above 1 is better for rates, below 1 for the rest. How busy a core was says who was the limit: with 1.00 it had nothing left.`;
+const HOW = 'The broker is pinned to one core and the library\'s process to the other. Topics have 6 ' + 'partitions, records have no key, and producers use acks=all.\n\n- KafkaJS and ' + '@platformatic/kafka have no linger, so each send is one request. Confluent\'s client is ' + 'idempotent and uses linger.ms=5 (0 when awaited).\n- The order of the libraries rotates with ' + 'each cell and each round. Before each cell, the last library runs half of the load to warm up ' + 'the broker, and that run is discarded.\n- A producer first sends a fifth of the records as a ' + 'warm-up (3,000 for the awaited load). A consumer is timed from its first record.\n- CPU time ' + 'is that of the library\'s process. Peak memory is the resident size.\n- Values are medians of ' + 'the rounds, with the minimum and maximum. The last column divides Moldau\'s value by the best ' + 'of the others. Above 1 is better for rates, and below 1 is better for everything else.\n- ' + 'Core utilization shows the bottleneck: 1.00 means that the core was saturated.';
 
 function number(value: number, digits: number): string {
   return value.toLocaleString('en', { minimumFractionDigits: digits, maximumFractionDigits: digits });
@@ -201,12 +196,12 @@ export function clientReport(run: ClientRun, note: string): string {
   return `${[
     `# ${run.date} ${run.name}`,
     `${run.rounds} ${run.rounds === 1 ? 'round' : 'rounds'}, amounts × ${run.scale}. ${machine.cores} cores of ${machine.cpu}, ${machine.memoryGb} GB, Node ${machine.node}.`,
-    `Behind the best of the others in ${behind.length} of ${rows} lines (bold).`,
+    `Worse than the best of the others in ${behind.length} of ${rows} rows (bold).`,
     note.trim(),
     ...tables,
-    behind.length === 0 ? '' : `## Where ours is behind\n\n${behind.join('\n')}`,
-    run.failures.length === 0 ? '' : `## What failed\n\n${run.failures.map((one) => `- ${one}`).join('\n')}`,
-    `## How it was measured\n\n${HOW}`,
+    behind.length === 0 ? '' : `## Where Moldau's client is worse\n\n${behind.join('\n')}`,
+    run.failures.length === 0 ? '' : `## Failures\n\n${run.failures.map((one) => `- ${one}`).join('\n')}`,
+    `## Method\n\n${HOW}`,
   ]
     .filter((part) => part !== '')
     .join('\n\n')}\n`;

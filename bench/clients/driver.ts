@@ -97,7 +97,7 @@ function pipeline(records: number, send: () => Promise<unknown>): Promise<void> 
     };
     const begin = () => {
       begun += 1;
-      // oxlint-disable-next-line promise/no-callback-in-promise -- an async function a record would be part of what is measured.
+      // oxlint-disable-next-line promise/no-callback-in-promise -- avoids a measured async call per record.
       send().then(acknowledged, reject);
     };
     for (let index = Math.min(PIPELINED, records); index > 0; index--) begin();

@@ -4,23 +4,23 @@ import { describe, it } from 'node:test';
 import { limitOf, overlap } from './limits.ts';
 
 describe('limitOf', () => {
-  it('is whoever had no core left', () => {
-    assert.match(limitOf({ own: 0.98, broker: 0.95 }), /^our client was the limit/);
-    assert.match(limitOf({ own: 0.3, broker: 0.97 }), /^the broker was the limit .*0\.30.*0\.97/);
-    assert.match(limitOf({ own: 0.3, broker: 0.4 }), /^neither was the limit/);
-    assert.match(limitOf({ own: 0.3, broker: undefined }), /^our client was not the limit/);
+  it('names the side whose core was saturated', () => {
+    assert.match(limitOf({ own: 0.98, broker: 0.95 }), /^the client was the bottleneck/);
+    assert.match(limitOf({ own: 0.3, broker: 0.97 }), /^the broker was the bottleneck .*0\.30.*0\.97/);
+    assert.match(limitOf({ own: 0.3, broker: 0.4 }), /^neither was saturated/);
+    assert.match(limitOf({ own: 0.3, broker: undefined }), /^the client was not the bottleneck/);
   });
 });
 
 describe('overlap', () => {
-  it('is there when the rounds of one reach into those of the other', () => {
+  it('is true if the ranges intersect', () => {
     assert.equal(overlap([1, 3], [2, 4]), true);
     assert.equal(overlap([2, 4], [1, 3]), true);
     assert.equal(overlap([1, 2], [3, 4]), false);
     assert.equal(overlap([3, 4], [1, 2]), false);
   });
 
-  it('is not claimed of a single round', () => {
+  it('is false for a single round', () => {
     assert.equal(overlap([3], [1, 4]), false);
   });
 });

@@ -12,13 +12,13 @@ export interface BusyCores {
 const FULL = 0.9;
 
 export function limitOf({ own, broker }: BusyCores): string {
-  const used = `ours used ${own.toFixed(2)} of its core`;
-  if (own >= FULL) return `our client was the limit (${used})`;
-  if (broker === undefined) return `our client was not the limit (${used})`;
-  const both = `${used}, the broker ${broker.toFixed(2)} of its own`;
+  const used = `client core ${own.toFixed(2)}`;
+  if (own >= FULL) return `the client was the bottleneck (${used})`;
+  if (broker === undefined) return `the client was not the bottleneck (${used})`;
+  const both = `${used}, broker core ${broker.toFixed(2)}`;
   return broker >= FULL
-    ? `the broker was the limit (${both})`
-    : `neither was the limit: they waited for each other, or for the disk (${both})`;
+    ? `the broker was the bottleneck (${both})`
+    : `neither was saturated; they waited for each other or for the disk (${both})`;
 }
 
 /** Returns whether the two ranges overlap, in which case the order of the medians may be due to chance. */

@@ -4,13 +4,13 @@ import { describe, it } from 'node:test';
 import { turns } from './turns.ts';
 
 describe('turns', () => {
-  it('begin one further with each cell and each round', () => {
+  it('rotates by one with each cell and each round', () => {
     assert.deepEqual(turns(['a', 'b', 'c'], 0, 1).order, ['a', 'b', 'c']);
     assert.deepEqual(turns(['a', 'b', 'c'], 1, 1).order, ['b', 'c', 'a']);
     assert.deepEqual(turns(['a', 'b', 'c'], 1, 3).order, ['a', 'b', 'c']);
   });
 
-  it('give everyone each place once in as many rounds as there are libraries', () => {
+  it('gives each library every position once over as many rounds as there are libraries', () => {
     const libraries = ['a', 'b', 'c', 'd'];
     for (let cell = 0; cell < 10; cell++) {
       const orders = [1, 2, 3, 4].map((round) => turns(libraries, cell, round).order);
@@ -20,7 +20,7 @@ describe('turns', () => {
     }
   });
 
-  it('are warmed up for by the one that runs last', () => {
+  it('uses the last library for the warm-up', () => {
     assert.equal(turns(['a', 'b', 'c'], 1, 1).warmup, 'a');
     assert.equal(turns(['a'], 5, 1).warmup, 'a');
     assert.equal(turns([], 5, 1).warmup, undefined);

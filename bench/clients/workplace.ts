@@ -34,7 +34,7 @@ export async function prepareWorkplace(root: string, say: (text: string) => void
       timeoutMs: 300_000,
     });
   }
-  say('building our client');
+  say('building Moldau\'s client');
   const folder = join(root, '.cache', 'bench-clients');
   rmSync(folder, { recursive: true, force: true });
   mkdirSync(folder, { recursive: true });

@@ -21,10 +21,10 @@ import { LOAD_CORE } from '../system.ts';
 import { COMMIT_MS, kafkaConnect, ourWorker, type Worker } from './workers.ts';
 
 export const CONNECT_USAGE = `npm run bench -- connect [OPTION...]
-  --records N     records in the topic, of 150 bytes of JSON (2000000)
-  --rounds N      medians are reported (3)
-  --only NAME,... of files, file-of-kafka-connect, search
-  --out DIR       where the table goes (bench/results)`;
+  --records N     records in the topic, each 150 bytes of JSON (2000000)
+  --rounds N      number of rounds; medians are reported (3)
+  --only NAME,... any of files, file-of-kafka-connect, search
+  --out DIR       output directory (bench/results)`;
 
 const root = resolve(import.meta.dirname, '..', '..');
 const PARTITIONS = 3;
@@ -71,7 +71,7 @@ async function committed(kafka: Kafka, group: string, records: number, worker: C
   await using consumer = kafka.consumer({ group, assign });
   const end = performance.now() + LIMIT_MS;
   while ((await consumer.committed()).reduce((sum, { offset }) => sum + Math.max(0, offset), 0) < records) {
-    if (performance.now() > end) throw new Error(`${group} has not come to the end: ${worker.tail()}`);
+    if (performance.now() > end) throw new Error(`${group} did not reach the end of the topic: ${worker.tail()}`);
     await delay(100);
   }
 }
@@ -110,7 +110,7 @@ export async function connectorBench(args: readonly string[], dataDir: string): 
   });
   const [records, rounds] = [Number(values.records ?? 2_000_000), Number(values.rounds ?? 3)];
   if (!(records >= 1000) || !(rounds >= 1))
-    throw new UsageError('--records is at least 1000, --rounds at least 1');
+    throw new UsageError('--records must be at least 1000, and --rounds at least 1');
   const only = values.only?.split(',');
   const wants = (name: string): boolean => only === undefined || only.includes(name);
   mkdirSync(dataDir, { recursive: true });
@@ -153,7 +153,7 @@ export async function connectorBench(args: readonly string[], dataDir: string): 
   return write(found, records, rounds, where, resolve(values.out ?? join(root, 'bench', 'results')));
 }
 
-const COLUMNS = ['records/s', 'CPU s per million', 'peak memory, MB', 'started after, ms'];
+const COLUMNS = ['records/s', 'CPU s per million', 'peak memory, MB', 'startup, ms'];
 
 function line(figures: Figures): readonly string[] {
   const { recordsPerSecond, cpuPerMillion, peakMegabytes, startMs } = figures;

@@ -95,7 +95,7 @@ export async function kafkaConnect({ address, folder, round }: WorkerPlace): Pro
 async function until(done: () => boolean, child: Child): Promise<void> {
   const end = performance.now() + LIMIT_MS;
   while (!done()) {
-    if (performance.now() > end) throw new Error(`it has not started: ${child.tail()}`);
+    if (performance.now() > end) throw new Error(`the worker did not start: ${child.tail()}`);
     await delay(5);
   }
 }

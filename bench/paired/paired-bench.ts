@@ -21,8 +21,8 @@ import { BURSTS, WARMUP_BURSTS, type Burst } from './bursts.ts';
 import { pairedRatio } from './paired-ratio.ts';
 
 export const PAIRED_USAGE = `npm run bench -- paired --before DIR [--rounds 3] [--out DIR]
-  --before DIR   another checkout, in which everything is installed
-  --rounds N     how often both brokers are started; each takes four minutes`;
+  --before DIR   the checkout to compare with; its dependencies must be installed
+  --rounds N     number of times both brokers are started; a round takes four minutes`;
 
 const root = resolve(import.meta.dirname, '..', '..');
 const SYNC_TIMEOUT_MS = 120_000;
@@ -41,7 +41,7 @@ type Measured = Readonly<Record<'value' | 'cpu', number>>;
  */
 export async function pairedBench(args: readonly string[], dataDir: string): Promise<string> {
   const { before: checkout, rounds, out = join(root, 'bench', 'results') } = parseOptions(args);
-  if (checkout === undefined) throw new UsageError('--before DIR: with which checkout is this one compared?');
+  if (checkout === undefined) throw new UsageError('--before DIR is required');
   const load = await librdkafkaLoad(join(root, 'bench'), join(root, '.cache', 'bench'));
   const found = new Map(BURSTS.map((burst) => [burst, [] as Both<Measured>[]]));
   for (let round = 1; round <= rounds; round++) {
@@ -104,9 +104,9 @@ function page(name: string, rounds: number, found: ReadonlyMap<Burst, readonly B
   });
   return `# ${name}
 
-${rounds * PAIRS_A_ROUND} pairs of bursts for each line, in ${rounds} starts of both brokers. Ratios are medians of the pairs, with their 95 % interval.
+${rounds * PAIRS_A_ROUND} pairs of bursts per row, over ${rounds} starts of both brokers. Ratios are medians of the pairs, with their 95% confidence interval.
 
-| what | measure | now | before | now / before | server CPU, now / before |
+| workload | metric | now | before | now / before | server CPU, now / before |
 |---|---|---:|---:|---:|---:|
 ${lines.join('\n')}
 `;

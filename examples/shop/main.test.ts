@@ -44,15 +44,15 @@ void test('a purchase reaches the dashboard, after posts that are not shop event
 
 async function addressOf(output: NodeJS.ReadableStream): Promise<string> {
   for await (const line of createInterface({ input: output })) {
-    const found = /numbers: +(http\S+)/.exec(line)?.[1];
+    const found = /Dashboard: +(http\S+)/.exec(line)?.[1];
     if (found !== undefined) return found;
   }
-  throw new Error('the example has ended');
+  throw new Error('the example exited');
 }
 
 /** Resolves with the first non-empty list of best sellers. */
 async function firstSellers(page: string): Promise<PageNews['view']['sellers']> {
-  const { body } = await fetch(`${page}/news`);
+  const { body } = await fetch(`${page}/updates`);
   let text = '';
   for await (const chunk of body!.pipeThrough(new TextDecoderStream())) {
     text += chunk;
@@ -62,5 +62,5 @@ async function firstSellers(page: string): Promise<PageNews['view']['sellers']> 
       if (sellers.length > 0) return sellers;
     }
   }
-  throw new Error('no news any more');
+  throw new Error('the update stream ended');
 }

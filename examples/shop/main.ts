@@ -57,8 +57,8 @@ const pages = new PageServer({ collector, prices: PRICES });
 pages.server.listen(Number(values.port), '127.0.0.1');
 await once(pages.server, 'listening');
 const site = `http://localhost:${(pages.server.address() as AddressInfo).port}`;
-say(`\nThe shop's numbers:  ${site}\nThe shop itself:     ${site}/shop`);
-say(`The archive:         ${values.hdfs ?? join(values.data, 'archive')}\n\nCtrl-C ends it.`);
+say(`\nDashboard:  ${site}\nShop:       ${site}/shop`);
+say(`Archive:    ${values.hdfs ?? join(values.data, 'archive')}\n\nPress Ctrl-C to stop.`);
 
 const numbers = new ShopNumbers();
 const reader = kafka.consumer({

@@ -7,10 +7,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 
-void test('the broker ends with the program that has started it, even when that is killed', async () => {
+void test('the broker exits when its parent process is killed', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'moldau-own-broker-'));
   const program = `
-    import { startBroker } from ${JSON.stringify(join(import.meta.dirname, 'own-broker.ts'))};
+    import { startBroker } from ${JSON.stringify(join(import.meta.dirname, 'local-broker.ts'))};
     process.stdout.write((await startBroker(${JSON.stringify(folder)})).address);`;
   const owner = spawn(process.execPath, ['--input-type=module', '--eval', program], {
     stdio: ['ignore', 'pipe', 'inherit'],

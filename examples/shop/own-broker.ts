@@ -27,7 +27,7 @@ export async function startBroker(folder: string): Promise<OwnBroker> {
     };
     broker.stdout!.on('data', read);
     broker.stderr!.on('data', read);
-    broker.once('exit', () => reject(new Error(`the broker has ended: ${said}`)));
+    broker.once('exit', () => reject(new Error(`the broker exited: ${said}`)));
   });
   return {
     address,

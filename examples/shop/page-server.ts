@@ -41,7 +41,7 @@ export class PageServer {
         response.setHeader('content-type', 'text/javascript');
         createReadStream(charts).pipe(response);
       } else if (url === '/offer') response.end(JSON.stringify(offer));
-      else if (url === '/news') this.#read(response);
+      else if (url === '/updates') this.#read(response);
       else response.writeHead(404).end();
     });
   }

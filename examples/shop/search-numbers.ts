@@ -44,7 +44,7 @@ export async function askSearch(url: string, now: number): Promise<ShopView> {
     body: JSON.stringify(query),
     signal: AbortSignal.timeout(3000),
   });
-  if (!response.ok) throw new Error(`the search engine answers ${response.status}`);
+  if (!response.ok) throw new Error(`the search engine responded with HTTP status ${response.status}`);
   return viewOf((await response.json()) as Answer, first);
 }
 

@@ -14,7 +14,7 @@ const event = (minutesAgo: number, step: ShopEvent['step'], visitor: string, amo
   at: new Date(NOW - minutesAgo * 60_000).toISOString(),
 });
 
-void test('counts visitors once, clicks each, and forgets what is older than half an hour', () => {
+void test('counts distinct visitors and all clicks, and evicts data older than half an hour', () => {
   const numbers = new ShopNumbers();
   numbers.add(event(MINUTES, 'view', 'old'), NOW);
   numbers.add(event(5, 'view', 'a'), NOW);
@@ -40,7 +40,7 @@ void test('counts visitors once, clicks each, and forgets what is older than hal
   assert.equal(later.orders, 0);
 });
 
-void test('visitors do things in their order', () => {
+void test('simulated visitors go through the purchase steps in order', () => {
   let seed = 1;
   const chance = (): number => (seed = (seed * 16_807) % 2_147_483_647) / 2_147_483_647;
   for (let round = 0; round < 500; round++) {

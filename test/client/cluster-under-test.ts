@@ -39,7 +39,7 @@ export async function clusterUnderTest(): Promise<ClusterUnderTest> {
   if (named !== undefined && named !== '') {
     const kind = process.env['MOLDAU_TEST_KIND'] ?? 'moldau';
     if (kind !== 'moldau' && kind !== 'kafka')
-      throw new Error(`MOLDAU_TEST_KIND is ${kind}; it is moldau or kafka`);
+      throw new Error(`MOLDAU_TEST_KIND must be moldau or kafka, not ${kind}`);
     return cluster(kind, named.split(','), async () => {});
   }
   const folder = await mkdtemp(join(tmpdir(), 'moldau-client-test-'));

@@ -51,7 +51,7 @@ export async function startMoldau(): Promise<StartedCluster> {
 export async function startMoldauCluster(): Promise<StartedCluster> {
   const flags = ['--log-level', 'warn', ...TEST_SETTINGS.flatMap((setting) => ['--set', setting])];
   const { brokers, end } = await startCluster({ on: 'cluster', count: MOLDAU_BROKERS, flags, seed: 0 });
-  return { kind: 'moldau', name: 'moldau, a cluster', bootstrap: brokers.bootstrap, end: () => end() };
+  return { kind: 'moldau', name: 'moldau (cluster mode)', bootstrap: brokers.bootstrap, end: () => end() };
 }
 
 /**

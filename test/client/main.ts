@@ -15,16 +15,7 @@ import { kafkaRelease } from './kafka-versions/release.ts';
 import { installJavaMembers } from './group/foreign-member.ts';
 import { runFile } from './run-file.ts';
 
-const USAGE = `usage: npm run test:client -- [--only AREA]... [--except AREA]... [--on moldau|cluster|kafka|alone]... [--kafka host:port | --kafka-version V]
-                              [--limit SECONDS] [--parallel N]
-
-  --only      areas or parts of file names; default: all
-  --except    likewise, left out
-  --on        moldau: our brokers; kafka: Apache Kafka; alone: the tests that bring their own (*.alone.ts); default: all three
-              cluster: our brokers as three processes over PostgreSQL and an S3 store
-  --kafka     a Kafka that runs already; default: one is started, which needs Java and Maven
-  --kafka-version   the Kafka that is started, from 2.1.0 on; default 4.4.0. Runs on it only, unless --on says otherwise
-  --limit     seconds for one file; default 180`;
+const USAGE = 'usage: npm run test:client -- [--only AREA]... [--except AREA]... [--on ' + 'moldau|cluster|kafka|isolated]...\n         [--kafka host:port | --kafka-version V] [--limit ' + 'SECONDS] [--parallel N]\n  --only           run only files whose path contains this text ' + '(default: all)\n  --except         skip files whose path contains this text\n  --on           ' + '  where to run (default: moldau, kafka and isolated)\n                     moldau: local ' + 'engine; cluster: three processes on PostgreSQL and S3; kafka: Apache Kafka;\n                 ' + '    isolated: tests that start their own brokers (*.isolated.ts)\n  --kafka          use a ' + 'running Kafka (default: start one, which needs Java and Maven)\n  --kafka-version  the Kafka ' + 'version to start, 2.1.0 or later (default: 4.4.0); implies --on kafka\n  --limit          ' + 'timeout per file in seconds (default: 180)';
 
 interface Totals {
   passed: number;
@@ -49,17 +40,17 @@ function readOptions() {
   });
   const limitMs = Number(values.limit) * 1000;
   const parallel = Number(values.parallel);
-  if (!(limitMs > 0)) throw new Error(`--limit ${values.limit}: not a number of seconds`);
+  if (!(limitMs > 0)) throw new Error(`--limit must be a positive number of seconds, not ${values.limit}`);
   if (!Number.isInteger(parallel) || parallel < 1)
-    throw new Error(`--parallel ${values.parallel}: not a number from 1 on`);
+    throw new Error(`--parallel must be a positive integer, not ${values.parallel}`);
   const version = values['kafka-version'];
   if (version !== undefined && values.kafka !== undefined)
-    throw new Error('--kafka and --kafka-version: one Kafka is enough');
+    throw new Error('--kafka and --kafka-version cannot be combined');
   const release = version === undefined ? undefined : kafkaRelease(version);
   const on = values.on ?? (release === undefined ? ['moldau', 'kafka', 'alone'] : ['kafka']);
   for (const where of on)
     if (!['moldau', 'cluster', 'kafka', 'alone'].includes(where))
-      throw new Error(`--on ${where}: moldau, cluster, kafka or alone`);
+      throw new Error(`--on must be moldau, cluster, kafka or isolated, not ${where}`);
   return { only: values.only, except: values.except, on, kafka: values.kafka, release, limitMs, parallel };
 }
 
@@ -90,7 +81,7 @@ async function runFiles(
       if (!ok) totals.failed += 1;
       const counts = skipped === 0 ? `${passed} passed` : `${passed} passed, ${skipped} skipped`;
       const name = file.slice('test/client/'.length);
-      say(`${ok ? 'ok    ' : 'FAILED'} ${where.padEnd(7)} ${name}: ${counts} (${seconds.toFixed(1)} s)`);
+      say(`${ok ? 'ok    ' : 'FAILED'} ${where.padEnd(8)} ${name}: ${counts} (${seconds.toFixed(1)} s)`);
       if (!ok) say(said.replaceAll(/^/gm, '    '));
     }
   };

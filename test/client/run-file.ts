@@ -69,7 +69,7 @@ export function runFile(
       const passed = figure(output, 'pass');
       const skipped = figure(output, 'skipped');
       const ok = code === 0 && !late && passed + skipped > 0;
-      const how = late ? `took longer than ${limitMs / 1000} s` : `ended with ${signal ?? `status ${code}`}`;
+      const how = late ? `timed out after ${limitMs / 1000} s` : `exited with ${signal ?? `status ${code}`}`;
       resolve({
         ok,
         passed,

@@ -37,7 +37,7 @@ export async function skipWithout(
     .filter(([api, version]) => (highest.get(api) ?? -1) < version)
     .map(([api, version]) => {
       const has = highest.get(api);
-      return has === undefined ? `do not have ${api}` : `have ${api} up to ${has}, not ${version}`;
+      return has === undefined ? `do not support ${api}` : `support ${api} up to v${has}, not v${version}`;
     });
   if (missing.length > 0) t.skip(`these brokers ${missing.join(' and ')}`);
   return missing.length > 0;

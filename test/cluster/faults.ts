@@ -132,7 +132,7 @@ export const FAULTS: readonly Fault[] = [
     name: 'lost-answers',
     short: true,
     async strike({ brokers, random }) {
-      for (const routes of brokers.routes) routes.spoil('lost answers');
+      for (const routes of brokers.routes) routes.spoil('lost responses');
       await delay(1000 + random.integer(3000));
       for (const routes of brokers.routes) routes.mend();
     },

@@ -13,10 +13,10 @@ const USAGE = `usage: npm run test:cluster -- [--minutes 10 | --short] [--seed N
                               [--brokers 3] [--rate 60] [--clients ${CLIENTS.join(',')}] [--set KEY=VALUE]... [--keep]
 
   --only      ${FAULTS.map(({ name }) => name).join(', ')}
-  --short     each of the most important faults once
-  --keep      the folder with all logs and reports; it stays anyway when something was wrong
-  --on        embedded: one process with all brokers, which shows that the test itself is right
-  --broker    with --on embedded: "COMMAND {port} {data}" starts another broker, Apache Kafka as the oracle`;
+  --short     inject each of the most important faults once
+  --keep      keep the directory with logs and reports (always kept after a failure)
+  --on        embedded runs all brokers in one process, to validate the test itself
+  --broker    with --on embedded: "COMMAND {port} {data}" starts another broker, such as Apache Kafka as an oracle`;
 
 const SETTINGS = ['group.initial.rebalance.delay.ms=0'];
 const say = (line: string): void => void process.stdout.write(`${line}\n`);
@@ -42,11 +42,11 @@ function readOptions() {
   const [minutes, count, rate] = [Number(values.minutes), Number(values.brokers), Number(values.rate)];
   const seed = Number(values.seed ?? Date.now() % 1_000_000);
   if (!(minutes > 0 && count > 0 && rate > 0) || !Number.isSafeInteger(seed))
-    throw new Error('--minutes, --brokers, --rate and --seed are numbers');
+    throw new Error('--minutes, --brokers and --rate must be positive numbers, and --seed must be an integer');
   const clients = values.clients.split(',').map((name): ClientName => oneOf('clients', name, CLIENTS));
   for (const name of only ?? [])
     if (!FAULTS.some((fault) => fault.name === name))
-      throw new Error(`--only ${name}: there is no such fault`);
+      throw new Error(`--only ${name}: unknown fault`);
   const faults = FAULTS.filter(
     (fault) =>
       (only?.includes(fault.name) ?? (!short || fault.short === true)) &&
@@ -54,13 +54,13 @@ function readOptions() {
   );
   const flags = [...SETTINGS, ...values.set].flatMap((one) => ['--set', one]);
   const command = values.broker;
-  if (command !== undefined && on === 'cluster') throw new Error('--broker: only with --on embedded');
+  if (command !== undefined && on === 'cluster') throw new Error('--broker requires --on embedded');
   return { command, minutes, count, rate, seed, on, clients, faults, short, flags, keep: values.keep };
 }
 
 function oneOf<Name extends string>(option: string, value: string, names: readonly Name[]): Name {
   const name = names.find((known) => known === value);
-  if (name === undefined) throw new Error(`--${option} ${value}: there are ${names.join(', ')}`);
+  if (name === undefined) throw new Error(`--${option} ${value}: expected one of ${names.join(', ')}`);
   return name;
 }
 
@@ -85,14 +85,14 @@ async function run(options: Options): Promise<readonly string[]> {
       trial.violations.push(...violations);
     }
   } catch (error) {
-    trial.violations.push(`the run ended early: ${(error as Error).stack}`);
+    trial.violations.push(`the run was aborted: ${(error as Error).stack}`);
   }
   if (trial.outcomes.length > 0) say(`\n${table(trial.outcomes)}\n`);
   if (storage !== undefined) say(`${await storage.stop()}\n`);
   await trial.kill();
   const keep = options.keep || trial.violations.length > 0;
   await cluster.end(keep);
-  if (keep) say(`logs of brokers and clients: ${folder}`);
+  if (keep) say(`broker and client logs: ${folder}`);
   return trial.violations;
 }
 
@@ -133,7 +133,7 @@ function table(outcomes: readonly Outcome[]): string {
       ],
     ];
   });
-  const head = ['fault', 'times', 'longest without writing, ms', 'without reading, ms', 'errors to clients'];
+  const head = ['fault', 'times', 'longest write pause, ms', 'longest read pause, ms', 'client errors'];
   const widths = head.map((title, column) =>
     Math.max(title.length, ...rows.map((row) => row[column]!.length)),
   );

@@ -47,7 +47,7 @@ export class Routes {
       cut: fate === 'cut' ? 1 : 0,
       delay: fate === 'delay' ? 1 : 0,
       blackHole: fate === 'black hole' ? 1 : 0,
-      lostAnswers: fate === 'lost answers' ? 1 : 0,
+      lostAnswers: fate === 'lost responses' ? 1 : 0,
     };
     for (const proxy of this.#all) {
       proxy.plan = {

@@ -41,9 +41,9 @@ const STORE_PORTS_AGAIN = 10_000;
 export function serviceScripts(): string {
   const scripts = join(process.env['MOLDAU_SHARED'] ?? resolve(root, '..', 'shared'), 'services');
   if (!existsSync(join(scripts, 'postgres.sh')))
-    throw new MissingTool(`no scripts that start PostgreSQL and an S3 store in ${scripts} (MOLDAU_SHARED)`);
+    throw new MissingTool(`the scripts that start PostgreSQL and the S3 store were not found in ${scripts}; set MOLDAU_SHARED`);
   if (process.getuid?.() !== 0 || findCommand(['runuser']) === undefined)
-    throw new MissingTool('PostgreSQL and the S3 store are started by root on Debian only');
+    throw new MissingTool('starting PostgreSQL and the S3 store requires root on Debian');
   return scripts;
 }
 

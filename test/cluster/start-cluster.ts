@@ -84,7 +84,7 @@ export async function startClusterAsMoldau(flags: readonly string[]): Promise<Mo
     pid: processes[0]?.pid ?? 0,
     readyMs: performance.now() - begun,
     log: () => brokers.log,
-    exited: () => (processes.every(({ running }) => running) ? undefined : 'has lost a process'),
+    exited: () => (processes.every(({ running }) => running) ? undefined : 'lost a process'),
     async stop() {
       const ends = await Promise.all(processes.map((process) => process.stop()));
       await end();

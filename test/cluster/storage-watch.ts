@@ -67,12 +67,12 @@ export class StorageWatch {
     const left = awaitsSweep ? await this.#leftBySweepers(new Set(waiting)) : [];
     const told = (some: readonly string[], what: string): string[] =>
       some.length === 0 ? [] : [`${some.length} objects ${what}: ${some.slice(0, 5).join(', ')}`];
-    const end = awaitsSweep ? `; hours later ${left.length} of those are left` : '';
+    const end = awaitsSweep ? `; ${left.length} of those remain after the grace period` : '';
     return {
-      figures: `${found.length} objects: ${keys(true).length} are needed, ${waiting.length} wait to be swept${end}`,
+      figures: `${found.length} objects: ${keys(true).length} referenced, ${waiting.length} awaiting garbage ` + `collection${end}`,
       violations: [
         ...told(keys(undefined), 'have no row'),
-        ...told(left, 'that no row needs were not swept'),
+        ...told(left, 'are unreferenced but were not deleted'),
       ],
     };
   }

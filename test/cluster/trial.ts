@@ -86,7 +86,7 @@ export class Trial {
     const expected = clients.length * 3;
     while (this.#clients.size < expected) {
       if (Date.now() - begun > RECOVERY_LIMIT_MS)
-        throw new Error('not all clients get through, without any fault');
+        throw new Error('some clients made no progress before the first fault');
       this.#checkClients();
       await delay(LOOK_MS);
     }
@@ -145,11 +145,11 @@ export class Trial {
     ] as const)
       if (pause.ms > limitMs + usualMs)
         this.violations.push(
-          `${fault.name}: nothing was ${what} for ${pause.ms} ms (${pause.what}); ${limitMs} ms are allowed, and the ${usualMs} ms that are usual here`,
+          `${fault.name}: nothing was ${what} for ${pause.ms} ms (${pause.what}); the limit is ${limitMs} ` + `ms plus a baseline of ${usualMs} ms`,
         );
     if (fault.silent && errors > 0)
       this.violations.push(
-        `${fault.name}: clients were told of ${errors} errors: ${this.#errors.slice(0, 3).join('; ')}`,
+        `${fault.name}: clients saw ${errors} errors: ${this.#errors.slice(0, 3).join('; ')}`,
       );
   }
 
@@ -173,7 +173,7 @@ export class Trial {
     await this.#load?.stop();
     await this.#watch?.stop();
     say(
-      `${this.history.acknowledged} records were acknowledged; offsets were looked at ${this.#watch?.sights} times`,
+      `${this.history.acknowledged} records were acknowledged; offsets were sampled ` + `${this.#watch?.sights} times`,
     );
     await readAll(installed, brokers.bootstrap, END, (report) => this.history.take(report));
     this.violations.push(...this.history.judge());
@@ -221,7 +221,7 @@ export class Trial {
       this.#checkClients();
       if (Date.now() - since > RECOVERY_LIMIT_MS) {
         this.violations.push(
-          `${fault.name}: a minute later these have not got through: ${stuck().join(', ')}`,
+          `${fault.name}: no progress after one minute: ${stuck().join(', ')}`,
         );
         return;
       }

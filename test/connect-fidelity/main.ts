@@ -71,7 +71,7 @@ function checkPage(outcomes: readonly Outcome[]): void {
   if (changed.length === 0) count.passed++;
   else
     fail(
-      `docs/connect/fidelity.md differs from this run. If that is intended, pass --update.\n${changed.slice(0, 20).join('\n')}`,
+      'docs/reference/connector-fidelity.md differs from this run. If that is intended, pass ' + `--update.\n${changed.slice(0, 20).join('\n')}`,
     );
 }
 

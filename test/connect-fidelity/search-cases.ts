@@ -79,7 +79,7 @@ export const SEARCH_CASES: Readonly<Record<string, (index: TestIndex) => Promise
     for (const field of ['plain', 'mixed', 'typed']) assert.equal(await index.sum(field), 10.99);
   },
 
-  async 'a fraction is rejected for an integer field, also if a dynamic template has just created it'(index) {
+  async 'a fraction is rejected for an integer field, even if a dynamic template has just created the field'(index) {
     const template = { integers: { match_mapping_type: 'long', mapping: { type: 'integer' } } };
     await index.call('PUT', '', {
       mappings: { dynamic_templates: [template], properties: { at: { type: 'long' } } },
@@ -159,7 +159,7 @@ export const SEARCH_CASES: Readonly<Record<string, (index: TestIndex) => Promise
     assert.deepEqual(await index.documents(), { k0: { a: 1, b: 2 } });
   },
 
-  async 'a data stream keeps every record of a key, once'({ port, name }) {
+  async 'a data stream stores every record of a key exactly once'({ port, name }) {
     const stream = new TestIndex(port, `logs-${name}-clicks`);
     const records = [0, 1, 2].map((n) => sinkRecord(n, 'host', { n }));
     for (const _ of ['first attempt', 'retry'])

@@ -73,7 +73,7 @@ export class ConnectRest {
       } catch (error) {
         if (error instanceof FailedConnector) throw error;
         if (performance.now() > end) {
-          const why = `not within ${patienceMs / 1000} s; last: ${String(error)}`;
+          const why = `timed out after ${patienceMs / 1000} s; last error: ${String(error)}`;
           throw new Error(`${what}: ${why}`, { cause: error });
         }
       }

@@ -44,7 +44,7 @@ function row(n: number): Readonly<Record<string, unknown>> {
 }
 
 for (const format of ['parquet', 'avro'])
-  void test(`${format} files are read by Python, each record as it was`, async (t) => {
+  void test(`Python reads every record of a ${format} file unchanged`, async (t) => {
     const reader = await pythonForTest(t);
     if (reader === undefined) return;
     const folder = mkdtempSync(join(tmpdir(), 'moldau-foreign-'));

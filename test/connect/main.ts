@@ -45,7 +45,7 @@ async function run(): Promise<void> {
     say(`${name}: ${figures}; ${violations.length} violations (seed ${seed})`);
     count[violations.length === 0 ? 'passed' : 'failed'] += 1;
   } catch (error) {
-    say(`the broker's last words: ${broker.process?.log.slice(-1500) ?? ''}`);
+    say(`end of the broker log: ${broker.process?.log.slice(-1500) ?? ''}`);
     throw error;
   } finally {
     await broker.end();

@@ -30,7 +30,7 @@ function converter(name: string, url: string): Converter {
   return definition.open(settings, { part: 'value', byClass: false, clock: new SimulatedClock() });
 }
 
-void test("Confluent's client for Python reads what we write, and we what it writes", async (t) => {
+void test('the converters interoperate with Confluent\'s Python client in both directions', async (t) => {
   const python = await pythonForTest(t);
   if (python === undefined) return;
   await using registry = await startTestRegistry();

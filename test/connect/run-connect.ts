@@ -91,13 +91,13 @@ class ConnectRun {
       if (!this.#options.kills || broker.process === undefined) return;
       await broker.process.kill();
       await broker.process.start();
-      say(`  the broker killed after ${seen} of ${lines} lines`);
+      say(`  killed the broker after ${seen} of ${lines} lines`);
     });
     await this.#feed(third, async (seen) => {
       if (!this.#options.kills) return;
       await this.#worker?.kill();
       this.#startWorker();
-      say(`  the worker killed after ${seen} of ${lines} lines`);
+      say(`  killed the worker after ${seen} of ${lines} lines`);
     });
     await this.#feed(lines - this.#written, async () => {});
     // The state in the compacted topics must have survived both kills.
@@ -191,7 +191,7 @@ class ConnectRun {
       if (seen >= count) return { value: seen };
       if (seen === before) appendFileSync(this.#source, NUDGE);
       before = seen;
-      throw new Error(`${seen} are there; the worker said: ${this.#worker?.log.slice(-1000)}`);
+      throw new Error(`found ${seen}; worker log: ${this.#worker?.log.slice(-1000)}`);
     });
   }
 
@@ -216,14 +216,14 @@ class ConnectRun {
   async #checkSourceOffset(): Promise<void> {
     const text = readFileSync(this.#source, 'utf8');
     const last = text.lastIndexOf('<line ');
-    await this.#rest.patiently('the offset of the source', PATIENCE_MS, async () => {
+    await this.#rest.patiently('the source offset', PATIENCE_MS, async () => {
       const answer = (await this.#rest.call('GET', '/connectors/source/offsets')) as {
         offsets: { offset: { position: number } }[];
       };
       const position = answer.offsets[0]?.offset.position ?? 0;
       if (position > last && position <= text.length) return { value: 0 };
       throw new Error(
-        `${position}, where the last line begins at ${last} and the file ends at ${text.length}`,
+        `position ${position}, but the last line starts at ${last} and the file ends at ${text.length}`,
       );
     });
   }
@@ -243,7 +243,7 @@ class ConnectRun {
     const { lines, exactlyOnce } = this.#options;
     if (exactlyOnce) {
       inTopic.forEach((line, index) => {
-        if (line !== lineOf(index)) violations.push(`the topic has "${line}" where line ${index} should be`);
+        if (line !== lineOf(index)) violations.push(`expected line ${index} in the topic, found "${line}"`);
       });
     }
     const there = new Set(inTopic);

@@ -38,7 +38,7 @@ export interface CopyResult {
 export function copierKinds(text: string): CopierKind[] {
   return text.split(',').map((name) => {
     const kind = KINDS.find((one) => one === name);
-    if (kind === undefined) throw new Error(`copier ${name}: known are ${KINDS.join(' and ')}`);
+    if (kind === undefined) throw new Error(`unknown copier ${name}: expected ${KINDS.join(' or ')}`);
     return kind;
   });
 }
@@ -131,7 +131,7 @@ function violationsOf(out: readonly ReadRecord[], count: number): string[] {
     const expected = next[partition] ?? 0;
     if (Number(key) !== expected) {
       violations.push(
-        `partition ${partition}, offset ${offset}: record ${key} ("${value.slice(-20)}") where ${expected} should be`,
+        `partition ${partition}, offset ${offset}: expected record ${expected}, found ${key} ("${value.slice(-20)}")`,
       );
     }
     next[partition] = Number(key) + 1;

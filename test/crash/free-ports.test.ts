@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type * as FreePorts from './free-ports.ts';
 
-test('two suites that begin at the same place are given different ports, though no server listens yet', async () => {
+test('two suites get different ports even before their servers listen', async () => {
   // Loading the module twice gives it two states, as in two processes.
   const suite = (name: string) => import(`./free-ports.ts?${name}`) as Promise<typeof FreePorts>;
   const given: number[] = [];

@@ -26,7 +26,7 @@ let nextBlock = process.pid % BLOCKS;
  * to any running process.
  */
 export async function freePorts(count: number): Promise<number> {
-  assert(count < BLOCK, `at most ${BLOCK - 1} ports in a row`);
+  assert(count < BLOCK, `at most ${BLOCK - 1} consecutive ports can be allocated`);
   for (;;) {
     if (left.from + count > left.to) left = await holdBlock();
     const first = left.from;

@@ -74,7 +74,7 @@ export class Ledger {
       if (what === 'GOT') {
         this.#delivered.add(place);
         if (doneAt !== undefined && doneAt < Number(at) && Number(at) > this.#disturbedAt + STALE_MS)
-          this.violations.push(`${place} was delivered ${Number(at) - doneAt} ms after it was done`);
+          this.violations.push(`${place} was delivered ${Number(at) - doneAt} ms after it was acknowledged`);
       } else if (what === 'DONE') {
         if (doneAt !== undefined && this.#kind === 'share')
           this.violations.push(`${place} was accepted twice`);
@@ -186,7 +186,7 @@ async function nothingLeft(kind: GroupKind, bootstrap: string, group: string): P
         ? (await admin.shareGroups.offsets(group)).map(({ lag }) => lag)
         : (await admin.groups.lag(group)).partitions.map(({ lag }) => lag);
     if (lags.length === PARTITIONS && lags.every((lag) => lag === 0)) return;
-    if (Date.now() > end) throw new Error(`the group has records left: ${lags.join(', ')}`);
+    if (Date.now() > end) throw new Error(`the group still has lag: ${lags.join(', ')}`);
     await new Promise((resolve) => setTimeout(resolve, LOOK_MS));
   }
 }

@@ -75,7 +75,7 @@ export class IdempotentWriter {
       newInitProducerIdRequest({ transactionalId: null }),
     );
     if (answer.errorCode !== ErrorCode.NONE)
-      throw new Error(`no producer id: ${errorName(answer.errorCode)}`);
+      throw new Error(`InitProducerId failed: ${errorName(answer.errorCode)}`);
     this.#producerId = answer.producerId;
   }
 
@@ -103,7 +103,7 @@ export class IdempotentWriter {
     const request = newProduceRequest({ acks: -1, timeoutMs: 30_000, topicData });
     const response = await client.request(produceRequest, produceResponse, request, PRODUCE_VERSION);
     const answer = response.responses[0]?.partitionResponses[0];
-    if (answer === undefined) throw new Error('a produce answer names no partition');
+    if (answer === undefined) throw new Error('the Produce response contains no partition');
     return answer;
   }
 
@@ -111,7 +111,7 @@ export class IdempotentWriter {
     if (answer.errorCode !== ErrorCode.NONE) {
       const what = `${errorName(answer.errorCode)} ${answer.errorMessage ?? ''}`;
       this.#run.violations.push(
-        `partition ${this.#partition}: records from ${batch.first} on were refused: ${what}`,
+        `partition ${this.#partition}: the batch starting at record ${batch.first} was rejected: ${what}`,
       );
       throw new Error(what);
     }

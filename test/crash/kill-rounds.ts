@@ -92,7 +92,7 @@ async function createTopic(port: number, run: CrashRun): Promise<void> {
   );
   client.close();
   const error = answer.topics[0]?.errorCode;
-  if (error !== ErrorCode.NONE) throw new Error(`the topic was not created: ${errorName(error ?? -1)}`);
+  if (error !== ErrorCode.NONE) throw new Error(`failed to create the topic: ${errorName(error ?? -1)}`);
 }
 
 /**

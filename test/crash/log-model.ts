@@ -87,7 +87,7 @@ export class ModelPartition implements LogObserver {
 
   durable(endOffset: number): void {
     if (!this.alive) return;
-    assert(endOffset >= this.acknowledgedEnd, 'the durable end went back');
+    assert(endOffset >= this.acknowledgedEnd, 'the durable end offset decreased');
     while (this.#pending.length > 0 && this.#pending[0]!.baseOffset < endOffset)
       this.#chain.push(this.#pending.shift()!);
     this.acknowledgedEnd = endOffset;
@@ -96,21 +96,21 @@ export class ModelPartition implements LogObserver {
   discarded(endOffset: number, error: LogError): void {
     if (!this.alive) return;
     assert(error instanceof LogError);
-    assert.equal(endOffset, this.acknowledgedEnd, 'discarded to another offset than the durable end');
+    assert.equal(endOffset, this.acknowledgedEnd, 'the log was truncated to an offset other than the durable end offset');
     this.#pending = [];
     this.#digest = this.#chainDigest();
   }
 
   startMoved(startOffset: number): void {
     if (!this.alive) return;
-    assert(startOffset >= this.acknowledgedStart, 'the start went back');
+    assert(startOffset >= this.acknowledgedStart, 'the start offset decreased');
     this.acknowledgedStart = startOffset;
     this.possibleStart = Math.max(this.possibleStart, startOffset);
   }
 
   takeSnapshot(offset: number): Uint8Array | undefined {
     if (this.#digest === undefined || this.#digest.offset === 0) return undefined;
-    assert.equal(this.#digest.offset, offset, 'a snapshot is taken at the end of what was appended');
+    assert.equal(this.#digest.offset, offset, 'a snapshot must be taken at the log end offset');
     const body = Buffer.from(JSON.stringify(this.#digest));
     const crc = Buffer.alloc(4);
     crc.writeUInt32BE(crc32c(body));
@@ -125,7 +125,7 @@ export class ModelPartition implements LogObserver {
     const bytes = Buffer.from(snapshot);
     if (bytes.length < 4 || bytes.readUInt32BE(0) !== crc32c(bytes, 4)) return false;
     this.#digest = JSON.parse(bytes.toString('utf8', 4)) as Digest;
-    assert.equal(this.#digest.offset, offset, 'the snapshot is of another offset');
+    assert.equal(this.#digest.offset, offset, 'the snapshot is for a different offset');
     return true;
   }
 
@@ -150,7 +150,7 @@ export class ModelPartition implements LogObserver {
     assert(
       log.startOffset >= this.acknowledgedStart &&
         log.startOffset <= Math.max(this.possibleStart, this.acknowledgedStart),
-      `${where} starts at ${log.startOffset}: between ${this.acknowledgedStart} and ${this.possibleStart} was asked for`,
+      `${where} starts at ${log.startOffset}, expected between ${this.acknowledgedStart} and ` + `${this.possibleStart}`,
     );
     const recovered: AppendedBatch[] = [];
     let offset = log.startOffset;
@@ -176,7 +176,7 @@ export class ModelPartition implements LogObserver {
       assert.deepEqual(
         this.#digest,
         this.#chainDigest(),
-        `${where}: snapshot and replay do not make the state of all batches`,
+        `${where}: the state from the snapshot and replay differs from the state of all batches`,
       );
     }
   }
@@ -202,7 +202,7 @@ export class ModelPartition implements LogObserver {
     const base = batchBaseOffset(bytes, 0);
     assert(
       base <= offset && batchLastOffset(bytes, 0) >= offset,
-      `${where}: a batch at ${base} does not hold ${offset}`,
+      `${where}: the batch at ${base} does not contain offset ${offset}`,
     );
     const acknowledged =
       base < this.acknowledgedEnd ? this.#chain.find((batch) => batch.baseOffset === base) : undefined;
@@ -210,7 +210,7 @@ export class ModelPartition implements LogObserver {
     const found = candidates.find((batch) => sameBatch(batch.bytes, bytes));
     assert(
       found !== undefined,
-      `${where}: the batch at ${base} is none that was ever ${acknowledged === undefined ? 'appended' : 'acknowledged'}`,
+      `${where}: the batch at ${base} matches no batch that was ` + `${acknowledged === undefined ? 'appended' : 'acknowledged'}`,
     );
     return found;
   }

@@ -46,7 +46,7 @@ const { values } = parseArgs({
 });
 const KINDS: readonly string[] = ['simulated', ...WORLD_KINDS, 'kill', 'exactly-once', 'readers'];
 if (values.only !== undefined && !KINDS.includes(values.only))
-  throw new Error(`--only ${values.only}: known are ${KINDS.join(', ')}`);
+  throw new Error(`--only ${values.only}: expected one of ${KINDS.join(', ')}`);
 const say = (line: string): void => void process.stdout.write(`${line}\n`);
 let passed = 0;
 let failed = 0;

@@ -54,11 +54,11 @@ export async function checkCommitted(client: WireClient, run: CrashRun): Promise
     const found = Math.max(0, partition.committedOffset);
     if (found < (run.committed[index] as number)) {
       run.violations.push(
-        `the committed offset of partition ${index} went back from ${run.committed[index]} to ${found}`,
+        `the committed offset of partition ${index} decreased from ${run.committed[index]} to ${found}`,
       );
     }
     if (found > (run.commitAsked[index] as number)) {
-      run.violations.push(`partition ${index} has the committed offset ${found}, which nobody asked for`);
+      run.violations.push(`partition ${index} has the committed offset ${found}, which was never requested`);
     }
   }
 }
@@ -85,7 +85,7 @@ export async function commitOnce(client: WireClient, run: CrashRun): Promise<voi
       partition.errorCode !== ErrorCode.NOT_COORDINATOR
     ) {
       run.violations.push(
-        `a commit of partition ${partition.partitionIndex} was refused: ${errorName(partition.errorCode)}`,
+        `the commit for partition ${partition.partitionIndex} was rejected: ${errorName(partition.errorCode)}`,
       );
     }
   }

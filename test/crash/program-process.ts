@@ -53,7 +53,7 @@ export class ProgramProcess {
         if (!this.#askedToEnd)
           options.onFailure?.(new Error(`${this.name} ${how}: ${this.#log.slice(-2000)}`));
       };
-      child.on('error', (error) => end(`cannot be started (${error.message})`));
+      child.on('error', (error) => end(`failed to start (${error.message})`));
       child.on('close', (code, signal) =>
         end(signal === null ? `ended with status ${code}` : `ended by ${signal}`),
       );

@@ -40,7 +40,7 @@ async function readPartition(client: WireClient, run: CrashRun, partition: numbe
     for (let at = 0; at < bytes.length; at += batchSizeInBytes(bytes, at)) {
       const failure = checkBatch(bytes, at, bytes.length, 'log');
       if (failure !== undefined) {
-        run.violations.push(`partition ${partition}: a batch near offset ${offset} is damaged: ${failure}`);
+        run.violations.push(`partition ${partition}: a batch near offset ${offset} is corrupt: ${failure}`);
         return expected;
       }
       for (const record of readRecords(bytes, at)) {
@@ -52,7 +52,7 @@ async function readPartition(client: WireClient, run: CrashRun, partition: numbe
   }
   if (expected < acknowledged.length) {
     run.violations.push(
-      `partition ${partition}: ${acknowledged.length} records were acknowledged, ${expected} are there`,
+      `partition ${partition}: ${acknowledged.length} records were acknowledged, but only ${expected} ` + 'are stored',
     );
   }
   return expected;
@@ -68,16 +68,16 @@ function checkRecord(
   const wanted = recordValue(partition, expected);
   if (value === null || Buffer.compare(value, wanted) !== 0) {
     const found =
-      value === null || value.length < 8 ? 'something else' : `record ${Buffer.from(value).readInt32BE(4)}`;
+      value === null || value.length < 8 ? 'an unknown value' : `record ${Buffer.from(value).readInt32BE(4)}`;
     run.violations.push(
-      `partition ${partition}: offset ${offset} should hold record ${expected} and holds ${found}`,
+      `partition ${partition}: expected record ${expected} at offset ${offset}, found ${found}`,
     );
     return;
   }
   const told = run.acknowledged[partition]?.[expected];
   if (told !== undefined && told !== offset) {
     run.violations.push(
-      `partition ${partition}: record ${expected} was acknowledged at offset ${told} and lies at ${offset}`,
+      `partition ${partition}: record ${expected} was acknowledged at offset ${told} but is stored at ${offset}`,
     );
   }
 }
@@ -92,6 +92,6 @@ async function fetchFrom(client: WireClient, topic: string, partition: number, f
   });
   const answer = (await client.request(fetchRequest, fetchResponse, request, FETCH_VERSION)).responses[0]
     ?.partitions[0];
-  if (answer === undefined) throw new Error('a fetch answer names no partition');
+  if (answer === undefined) throw new Error('the Fetch response contains no partition');
   return answer;
 }

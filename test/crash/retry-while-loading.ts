@@ -17,7 +17,7 @@ export async function retryWhileLoading<Answer>(
   for (let attempt = 1; ; attempt++) {
     const { error, answer } = await ask();
     if (!NOT_YET.has(error)) return answer;
-    if (attempt === LIMIT) throw new Error(`still not there after ${LIMIT} attempts (error ${error})`);
+    if (attempt === LIMIT) throw new Error(`the coordinator is still unavailable after ${LIMIT} attempts (error ${error})`);
     await delay(RETRY_MS);
   }
 }

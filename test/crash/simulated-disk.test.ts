@@ -5,18 +5,18 @@ import { describe, it } from 'node:test';
 
 import { runSimulatedCrash } from './simulated-disk.ts';
 
-describe('the store on a failing disk', () => {
-  it('keeps its promises', async () => {
+describe('the log store on a failing disk', () => {
+  it('keeps all acknowledged data', async () => {
     for (let seed = 1; seed <= 25; seed++) await runSimulatedCrash(seed);
   });
 
-  it('is found out when it acknowledges before it syncs', async () => {
+  it('fails the test if it acknowledges before syncing', async () => {
     let broken = 0;
     for (let seed = 1; seed <= 10; seed++) {
       await runSimulatedCrash(seed, { acknowledgeBeforeSync: true }).catch(() => {
         broken += 1;
       });
     }
-    assert(broken >= 3, `only ${broken} of 10 runs have noticed`);
+    assert(broken >= 3, `only ${broken} of 10 runs detected the bug`);
   });
 });

@@ -140,7 +140,7 @@ class CrashWorld {
       if (!(await this.#start())) return;
       const end = this.#drawEnd();
       await this.#work(end);
-      await this.#end(end);
+      await this.#terminate(end);
     }
     await this.#start();
   }
@@ -300,7 +300,7 @@ class CrashWorld {
       model.alive = false;
       this.#models = this.#models.map((other) => (other === model ? next : other));
       next.log = await store.open(next.id, CONFIG, next);
-      assert.equal(next.log.endOffset, 0, 'a topic created anew sees data of its namesake');
+      assert.equal(next.log.endOffset, 0, 'a recreated topic contains data of the deleted topic with the same name');
     } catch (error) {
       if (!(error instanceof LogError) || !this.#failing()) throw error;
       this.#fatal = true;
@@ -355,7 +355,7 @@ class CrashWorld {
     }
   }
 
-  async #end(end: End): Promise<void> {
+  async #terminate(end: End): Promise<void> {
     if (end === 'close') await this.#scheduler.run(this.#store!.close());
     if (end === 'flip') {
       if (this.#chance(2)) await this.#scheduler.run(this.#store!.close());

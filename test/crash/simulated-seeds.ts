@@ -57,7 +57,7 @@ function runShare(share: Share, take: (report: Report) => void): Promise<void> {
     worker.on('message', take);
     worker.on('error', reject);
     worker.on('exit', (code) =>
-      code === 0 ? resolve() : reject(new Error(`a worker ended with status ${code}`)),
+      code === 0 ? resolve() : reject(new Error(`a worker thread exited with status ${code}`)),
     );
   });
 }

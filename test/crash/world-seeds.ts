@@ -110,7 +110,7 @@ function runShare(kind: WorldKind, seeds: readonly number[], take: (result: Resu
     worker.on('message', take);
     worker.on('error', reject);
     worker.on('exit', (code) =>
-      code === 0 ? resolve() : reject(new Error(`a worker ended with status ${code}`)),
+      code === 0 ? resolve() : reject(new Error(`a worker thread exited with status ${code}`)),
     );
   });
 }

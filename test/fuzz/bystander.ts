@@ -54,7 +54,7 @@ export class Bystander {
     });
     await until(
       [consumer.changing],
-      'the bystander to have its partitions',
+      'the control client\'s partition assignment',
       () => consumer.assigned.size === 3,
     );
     return new Bystander(producer, consumer, topic, findings);
@@ -79,10 +79,10 @@ export class Bystander {
           `${wanted} records`,
           () => this.#consumer.received.distinct >= wanted,
         );
-        if (this.#consumer.received.distinct > wanted) throw new Error('more records than were produced');
+        if (this.#consumer.received.distinct > wanted) throw new Error('received more records than were produced');
       } catch (error) {
         this.#findings.add(
-          'the normal client failed',
+          'the control client failed',
           error instanceof Error ? error.message : String(error),
         );
         return;

@@ -21,7 +21,7 @@ export async function learnTopics(
   names: readonly string[],
 ): Promise<KnownTopic[]> {
   return await askUntil(
-    'the ids of the topics',
+    'the topic IDs',
     () => ask(host, port, names),
     (topics) => topics.length === names.length,
   );
@@ -41,7 +41,7 @@ async function ask(host: string, port: number, names: readonly string[]): Promis
   metadataRequest.encode(writer, newMetadataRequest({ topics, allowAutoTopicCreation: true }), VERSION);
   await wire.send(framed(writer.toBytes()));
   const frame = await wire.frame();
-  if (frame === undefined) throw new Error('no metadata');
+  if (frame === undefined) throw new Error('no Metadata response');
   const reader = new Reader(frame);
   responseHeader.decode(reader, 1);
   const response = metadataResponse.decode(reader, VERSION);

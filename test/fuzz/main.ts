@@ -151,7 +151,7 @@ function report(
     `  ApiVersions on a new connection: p50 ${at(0.5)}, p99 ${at(0.99)}, max ${at(1)} (${delays.length} times)\n`,
   );
   process.stdout.write(
-    `  normal client: ${bystander.rounds} rounds of 200 records, slowest ${bystander.slowestMs.toFixed(0)} ms\n`,
+    `  control client: ${bystander.rounds} rounds of 200 records, slowest ` + `${bystander.slowestMs.toFixed(0)} ms\n`,
   );
   if (memory !== undefined)
     process.stdout.write(`  memory: ${megabytes(memory.last)} at the end, peak ${megabytes(memory.peak)}\n`);

@@ -19,9 +19,9 @@ export async function probe(host: string, port: number, withinMs: number): Promi
   await wire.send(ASK);
   const frame = await wire.frame(withinMs);
   if (frame === undefined)
-    throw new Error(wire.ended ? 'the connection was closed' : `no answer within ${withinMs} ms`);
+    throw new Error(wire.ended ? 'the connection was closed' : `no response within ${withinMs} ms`);
   const reader = new Reader(frame);
-  if (reader.int32('correlationId') !== 9) throw new Error('another correlation id');
+  if (reader.int32('correlationId') !== 9) throw new Error('wrong correlation ID');
   const { apiKeys } = apiVersionsResponse.decode(reader, 0);
   return { ms: performance.now() - started, apis: apiKeys };
 }

@@ -130,9 +130,9 @@ export class Arena {
     try {
       await one();
     } catch (error) {
-      const deed: Deed = { api: 'all', where: 'an attacker gave up' };
+      const deed: Deed = { api: 'all', where: 'the attack threw an error' };
       const figure = error instanceof Error ? error.message : String(error);
-      this.findings.add({ ...deed, kind: 'not answered', figure });
+      this.findings.add({ ...deed, kind: 'no response', figure });
       await this.judge(deed);
     }
   }
@@ -165,7 +165,7 @@ export class Arena {
 
   /** Kills and restarts the broker, then checks that every acknowledged record is still stored. */
   async judgeRestart(): Promise<void> {
-    const deed: Deed = { api: 'all', where: 'a restart after it all' };
+    const deed: Deed = { api: 'all', where: 'final restart' };
     if (await this.#restart(deed)) await this.#askLoad(deed, 'check');
   }
 
@@ -175,18 +175,18 @@ export class Arena {
     }
     const trips = waits.workedMs / Math.max(control.usualWorkedMs, 0.1);
     if (trips > MOST_ROUND_TRIPS) {
-      const figure = `${waits.workedOf} waited ${waits.longestMs.toFixed(0)} ms, the work of ${trips.toFixed(0)} idle round trips`;
-      this.findings.add({ ...deed, kind: 'others wait', size: trips, figure });
+      const figure = `${waits.workedOf} waited ${waits.longestMs.toFixed(0)} ms, the CPU time of ${trips.toFixed(0)} ` + 'idle round trips';
+      this.findings.add({ ...deed, kind: 'event loop stall', size: trips, figure });
     } else if (waits.longestMs > SILENCE_MS + 10 * control.longestMs) {
-      const figure = `${waits.longestOf} waited ${waits.longestMs.toFixed(0)} ms, beside an idle broker ${control.longestMs.toFixed(0)} ms`;
-      this.findings.add({ ...deed, kind: 'others get no answer', size: waits.longestMs, figure });
+      const figure = `${waits.longestOf} waited ${waits.longestMs.toFixed(0)} ms, against ` + `${control.longestMs.toFixed(0)} ms on the idle broker`;
+      this.findings.add({ ...deed, kind: 'control client stalled', size: waits.longestMs, figure });
     }
   }
 
   #judgeMemory(deed: Deed): boolean {
     const { peak } = memoryOf(this.broker.pid);
     if (peak <= this.#statedMemory) return false;
-    const figure = `${megabytes(peak)} at the peak, stated are ${megabytes(this.#statedMemory)}`;
+    const figure = `peak ${megabytes(peak)}, documented limit ${megabytes(this.#statedMemory)}`;
     this.findings.add({ ...deed, kind: 'memory', size: peak, figure });
     // V8 is slow to release memory, so the next case needs a fresh broker.
     return true;
@@ -213,7 +213,7 @@ export class Arena {
       return true;
     } catch {
       const figure = lastLine(this.broker.log);
-      this.findings.add({ ...deed, kind: 'the broker does not start again', figure });
+      this.findings.add({ ...deed, kind: 'the broker failed to restart', figure });
       return false;
     }
   }

@@ -85,7 +85,7 @@ async function ask<Request, Response>(
   current = undefined;
   if (answer.kind !== 'frame') throw new Error(`${what}: the connection is ${answer.kind}`);
   const reader = new Reader(answer.bytes);
-  if (reader.int32('correlationId') !== correlationId) throw new Error(`${what}: another correlation id`);
+  if (reader.int32('correlationId') !== correlationId) throw new Error(`${what}: wrong correlation ID`);
   return response.decode(reader, version);
 }
 
@@ -125,7 +125,7 @@ async function round(connection: Connection): Promise<void> {
   });
   const fetched = (await ask(connection, fetchRequest, fetchResponse, 11, fetch)).responses[0]?.partitions[0];
   wrong('Fetch', fetched?.errorCode);
-  if ((fetched?.records?.length ?? 0) === 0) trouble ??= 'Fetch: an acknowledged record was not there';
+  if ((fetched?.records?.length ?? 0) === 0) trouble ??= 'Fetch: an acknowledged record is missing';
 }
 
 async function main(): Promise<void> {

@@ -22,7 +22,7 @@ export class Connection implements Disposable {
     socket.on('data', (bytes: Buffer) => {
       this.#chunks.push(bytes);
       this.#size += bytes.length;
-      if (this.#sipMs > 0) this.#rest();
+      if (this.#sipMs > 0) this.#pauseReading();
       this.#wake?.();
     });
     socket.on('error', () => {}); // resets are expected; 'close' follows
@@ -96,7 +96,7 @@ export class Connection implements Disposable {
     this.#socket.destroy();
   }
 
-  #rest(): void {
+  #pauseReading(): void {
     this.#socket.pause();
     setTimeout(() => this.#socket.resume(), this.#sipMs);
   }

@@ -64,7 +64,7 @@ function checkAnswer(
   frame: Uint8Array,
   bytes: Buffer,
 ): void {
-  const wrong = (figure: string): void => arena.findings.add({ ...deed, kind: 'wrong answer', figure });
+  const wrong = (figure: string): void => arena.findings.add({ ...deed, kind: 'invalid response', figure });
   try {
     const reader = new Reader(bytes, 0, bytes.length, MAX_ELEMENTS);
     const { apiKey } = api.request.message;

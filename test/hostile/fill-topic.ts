@@ -63,7 +63,7 @@ export async function fillTopic(
       const value = Buffer.alloc(MEGABYTE, index);
       const records = buildBatch({ records: [{ timestamp: Date.now(), value }] });
       const errorCode = await produceBatch(client, name, index % partitions, records);
-      if (errorCode !== 0) throw new Error(`${name} could not be filled: error ${errorCode}`);
+      if (errorCode !== 0) throw new Error(`failed to fill ${name}: error ${errorCode}`);
     }
   } finally {
     client.close();

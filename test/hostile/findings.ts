@@ -20,13 +20,13 @@ export interface Finding {
  * Kinds that depend on measurements, which a busy machine can distort. The other kinds need no confirmation.
  */
 const MEASURED: ReadonlySet<string> = new Set([
-  'grows',
-  'others wait',
-  'others get no answer',
+  'superlinear cost',
+  'event loop stall',
+  'control client stalled',
   'a normal client failed',
   'memory',
-  'not answered',
-  'left behind',
+  'no response',
+  'leaked file descriptors',
 ]);
 
 export class Findings {
@@ -48,7 +48,7 @@ export class Findings {
 
   add(finding: Finding): void {
     if (this.#doubtful !== undefined && MEASURED.has(finding.kind)) {
-      process.stdout.write(`  perhaps ${line(finding)}\n`);
+      process.stdout.write(`  suspected ${line(finding)}\n`);
       this.#doubtful.push(finding);
       return;
     }

@@ -89,7 +89,7 @@ async function runAll(attacks: readonly Attack[], arena: Arena, seed: number, ms
     weights -= weight;
     const done = await attack.run(arena);
     const seconds = (since: number): string => (since / 1000).toFixed(0);
-    const took = `${seconds(performance.now() - begin)} s, ${seconds(workedMs() - worked)} s of work`;
+    const took = `${seconds(performance.now() - begin)} s, ${seconds(workedMs() - worked)} s of CPU time`;
     process.stdout.write(`${name}: ${done} in ${took}\n`);
   }
 }
@@ -112,7 +112,7 @@ function chosen(
   const apis = offeredApis.filter((api) => only.includes(apiName(api)));
   if (attacks.length + apis.length < only.length) {
     const names = [...allAttacks.map(({ name }) => name), ...offeredApis.map(apiName)];
-    throw new Error(`--only: there are ${names.join(', ')}`);
+    throw new Error(`--only: expected one of ${names.join(', ')}`);
   }
   return {
     attacks: attacks.length > 0 ? attacks : allAttacks,

@@ -71,7 +71,7 @@ async function topics(client: WireClient): Promise<World['topics']> {
   const request = newCreateTopicsRequest({ topics: wanted, timeoutMs: 30_000 });
   const answer = await client.request(createTopicsRequest, createTopicsResponse, request);
   return answer.topics.map(({ name, topicId, errorCode }) => {
-    if (errorCode !== 0) throw new Error(`${name} could not be created: ${errorName(errorCode)}`);
+    if (errorCode !== 0) throw new Error(`failed to create ${name}: ${errorName(errorCode)}`);
     return { name, id: Uint8Array.from(topicId) };
   });
 }

@@ -6,8 +6,8 @@ import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 
-export const here: string = dirname(fileURLToPath(import.meta.url));
-export const root: string = dirname(dirname(here));
+export const root: string = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
+export const here: string = join(root, 'test', 'interop');
 export const cacheFolder: string = join(root, '.cache', 'interop');
 
 /**

@@ -63,8 +63,8 @@ export interface Member {
  * them.
  */
 export const FEATURES = {
-  committed: 'asking for committed offsets',
-  findsPartitions: 'a running consumer finding new partitions',
+  committed: 'fetching committed offsets',
+  findsPartitions: 'discovering new partitions while consuming',
 } as const;
 
 export interface InteropClient {

@@ -63,7 +63,7 @@ export function until(
       }
     };
     const timer = setTimeout(() => {
-      settle(new DeadlineError(`${what}: not within ${deadlineMs / 1000} s. ${progress()}`.trim()));
+      settle(new DeadlineError(`${what}: timed out after ${deadlineMs / 1000} s. ${progress()}`.trim()));
     }, deadlineMs);
     for (const thing of things) thing.watch(look);
     look();
@@ -92,7 +92,7 @@ export async function askUntil<T>(
       last = error instanceof Error ? error.message : String(error);
     }
     if (performance.now() > end) {
-      throw new DeadlineError(`${what}: not within ${deadlineMs / 1000} s; last answer: ${last}`);
+      throw new DeadlineError(`${what}: timed out after ${deadlineMs / 1000} s; last result: ${last}`);
     }
   }
 }

@@ -20,7 +20,7 @@ async function main(): Promise<number> {
     options = parseOptions(process.argv.slice(2));
     for (const name of options.secured ? [] : (options.clients ?? [])) {
       if (!allClients.some((client) => client.name === name)) {
-        throw new Error(`--client ${name}: known are ${allClients.map((client) => client.name).join(', ')}`);
+        throw new Error(`--client ${name}: expected one of ${allClients.map((client) => client.name).join(', ')}`);
       }
     }
   } catch (error) {
@@ -93,7 +93,7 @@ async function checkEnd(moldau: MoldauProcess, results: Result[]): Promise<void>
   const reason = ok ? '' : `moldau ${how}: ${moldau.log()}`;
   results.push({
     client: 'moldau',
-    scenario: 'lives, then stops on SIGTERM',
+    scenario: 'stays up, then stops on SIGTERM',
     outcome: ok ? 'pass' : 'fail',
     reason,
     seconds: 0,
@@ -110,10 +110,10 @@ async function runCodecSuites(results: Result[]): Promise<void> {
     const { checks, failures } = await runJavaRecords();
     return { said: `${checks} batches and records`, failures };
   });
-  await runSuite(results, 'folders, both ways', async () => {
+  await runSuite(results, 'log directories, both directions', async () => {
     const { lines, files, failures } = await runAdoptSuite();
     return {
-      said: `${lines} lines of adopted folders, ${files} files read by Kafka's DumpLogSegments`,
+      said: `${lines} lines from adopted directories, ${files} files read by Kafka's DumpLogSegments`,
       failures,
     };
   });
@@ -134,7 +134,7 @@ async function runSuite(
   try {
     const { said, failures } = await run();
     if (failures.length === 0) report('pass', said);
-    else report('fail', `${failures.length} differ, of ${said}: ${failures.slice(0, 5).join('; ')}`);
+    else report('fail', `${failures.length} differences in ${said}: ${failures.slice(0, 5).join('; ')}`);
   } catch (error) {
     report(isToleratedGap(error) ? 'skip' : 'fail', error instanceof Error ? error.message : String(error));
   }

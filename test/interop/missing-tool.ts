@@ -19,7 +19,7 @@ export function isToleratedGap(error: unknown): boolean {
 export function needCommand(commands: readonly string[], purpose: string): string {
   const found = findCommand(commands);
   if (found === undefined)
-    throw new MissingTool(`no ${commands.join(' or ')} on the PATH; it is needed to ${purpose}`);
+    throw new MissingTool(`${commands.join(' or ')} was not found on the PATH; it is needed to ${purpose}`);
   return found;
 }
 

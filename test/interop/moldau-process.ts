@@ -66,7 +66,7 @@ export async function startMoldau(flags: readonly string[] = [], cluster = false
       changing.fail(new Error(`moldau ${how}: ${log}`));
       resolve(exited);
     };
-    child.on('error', (error) => end(`cannot be started (${error.message})`));
+    child.on('error', (error) => end(`failed to start (${error.message})`));
     child.on('close', (code, signal) =>
       end(signal === null ? `ended with status ${code}` : `ended by ${signal}`),
     );

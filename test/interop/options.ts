@@ -48,12 +48,12 @@ export function parseOptions(args: readonly string[]): InteropOptions {
   });
   const parallel = Number(values.parallel);
   if (!Number.isInteger(parallel) || parallel < 1)
-    throw new Error(`--parallel ${values.parallel}: not a number from 1 on`);
+    throw new Error(`--parallel ${values.parallel}: expected a positive integer`);
   if (values.on !== 'embedded' && values.on !== 'cluster')
-    throw new Error(`--on ${values.on}: embedded or cluster`);
+    throw new Error(`--on ${values.on}: expected embedded or cluster`);
   const groupProtocol = values['group-protocol'];
   if (groupProtocol !== 'classic' && groupProtocol !== 'consumer')
-    throw new Error(`--group-protocol ${groupProtocol}: classic or consumer`);
+    throw new Error(`--group-protocol ${groupProtocol}: expected classic or consumer`);
   return {
     groupProtocol,
     cluster: values.on === 'cluster',

@@ -17,7 +17,7 @@ export async function pythonWith(name: string, requirements: string): Promise<st
     try {
       await runCommand(python, ['-m', 'venv', '--clear', environment], { deadlineMs: 120_000 });
     } catch (cause) {
-      throw new MissingTool(`${python} cannot make a virtual environment (on Debian: python3-venv)`, {
+      throw new MissingTool(`${python} cannot create a virtual environment; on Debian, install python3-venv`, {
         cause,
       });
     }

@@ -39,7 +39,7 @@ export class StreamingMember implements Member {
         if (!this.#ending) this.changing.fail(new Error(`${command} ${how}: ${this.#stderr}`));
         resolve();
       };
-      child.on('error', (error) => end(`cannot be started (${error.message})`));
+      child.on('error', (error) => end(`failed to start (${error.message})`));
       child.on('close', (code, signal) => end(`ended with ${signal ?? `status ${code}`}`));
     });
   }

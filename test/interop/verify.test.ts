@@ -21,24 +21,24 @@ const changed = (index: number, change: Partial<ReceivedRecord>): ReceivedRecord
   return records.map((record, at) => (at === index ? { ...record, ...change } : record));
 };
 
-test('what was produced, in any order between partitions, is accepted', () => {
+test('accepts the produced records in any order across partitions', () => {
   verifyRecords(client, records, rows);
   verifyRecords(client, records.toReversed(), rows);
 });
 
-test('a missing, an additional and a repeated record are found', () => {
+test('detects a missing, an extra and a duplicated record', () => {
   assert.throws(() => verifyRecords(client, records.slice(1), rows), /number of records/);
   assert.throws(() => verifyRecords(client, [...records, records[0]!], rows), /number of records/);
   assert.throws(() => verifyRecords(client, changed(0, records[2]!), rows), /records of key a/);
 });
 
-test('another value, header or key is found', () => {
+test('detects a changed value, header or key', () => {
   assert.throws(() => verifyRecords(client, changed(1, { value: 'b9' }), rows), /records of key b/);
   assert.throws(() => verifyRecords(client, changed(1, { headers: {} }), rows), /records of key b/);
   assert.throws(() => verifyRecords(client, changed(1, { key: 'c' }), rows), /keys/);
 });
 
-test('the order of a key is that of its offsets', () => {
+test('checks the order of a key\'s records by offset', () => {
   const swapped = records.map((record) =>
     record.partition === 0 ? { ...record, offset: 9 - record.offset } : record,
   );
@@ -47,13 +47,13 @@ test('the order of a key is that of its offsets', () => {
   verifyDeliveryOrder(records);
 });
 
-test('a key in two partitions is an error unless the partitions have grown', () => {
+test('rejects a key in two partitions unless keysMayMove is set', () => {
   const moved = changed(4, { partition: 5, offset: 0 });
   assert.throws(() => verifyRecords(client, moved, rows), /key a is in partitions 0, 5/);
   verifyRecords(client, moved, rows, { keysMayMove: true });
 });
 
-test('a repeat of an offset counts once, and must be the same record', () => {
+test('ignores a redelivered offset unless its content differs', () => {
   assert.equal(distinct([...records, records[0]!]).length, records.length);
-  assert.throws(() => distinct([...records, { ...records[0]!, value: 'x' }]), /twice, differently/);
+  assert.throws(() => distinct([...records, { ...records[0]!, value: 'x' }]), /twice with different content/);
 });

@@ -15,7 +15,7 @@ export function distinct(records: readonly ReceivedRecord[]): ReceivedRecord[] {
     const at = `${record.partition}:${record.offset}`;
     const first = seen.get(at);
     if (first === undefined) seen.set(at, record);
-    else assert.deepEqual(record, first, `offset ${at} (partition:offset) was delivered twice, differently`);
+    else assert.deepEqual(record, first, `offset ${at} (partition:offset) was delivered twice with different content`);
   }
   return [...seen.values()];
 }

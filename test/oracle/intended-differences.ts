@@ -13,41 +13,41 @@ export const INTENDED: readonly IntendedDifference[] = [
   ...['memberEpoch', 'assignment'].map((path) => ({
     step: 'share heartbeat: ',
     path,
-    reason: 'A member is told what to read with its first heartbeat; Kafka tells it with the second.',
+    reason: 'Moldau sends the assignment in the first heartbeat response. Kafka sends it in the second.',
   })),
   {
     step: 'share offsets: ',
     path: 'groups.topics.partitions.startOffset',
-    reason: 'Kafka moves the start with its next snapshot; what is left (lag) is the same.',
+    reason: 'Kafka advances the start offset at its next snapshot. The lag is the same.',
   },
   {
     step: 'consumer heartbeat: subscribe to',
     path: 'heartbeatIntervalMs',
-    reason: 'A member that is yet to let go or to be given partitions comes again ten times as soon.',
+    reason: 'A member that still has to revoke or receive partitions is asked to heartbeat ten times as often.',
   },
   {
     step: 'consumer heartbeat: invalid expression',
     path: 'errorMessage',
     reason:
-      'Kafka adds what its library for regular expressions says; Moldau does not repeat that of its own.',
+      'Kafka appends the message of its regular expression library. Moldau does not.',
   },
   {
     step: '',
     path: 'min.insync.replicas.configSource',
     reason:
-      'Kafka 4.3 writes this setting into every new cluster itself, for eligible leader replicas (KIP-966), which have no meaning here: it stays a default.',
+      'Kafka 4.3 sets this config on every new cluster for eligible leader replicas (KIP-966). They ' + 'do not apply to Moldau, so the config stays a default.',
   },
   {
     step: 'versions: features',
     path: 'metadata.version.minVersion',
     reason:
-      'Kafka can write the metadata of older versions; Moldau has one format of metadata, at the level of 4.3.',
+      'Kafka can write the metadata of older versions. Moldau has one metadata format, at the level of 4.3.',
   },
   {
     step: 'quorum: the metadata',
     path: 'nodes.listeners',
     reason:
-      'Kafka names the listener of its controller; Moldau has none beside the listener of the broker, and names that.',
+      'Kafka reports its controller listener. Moldau has none and reports the broker listener.',
   },
   {
     step: 'quorum: the metadata',
@@ -58,106 +58,106 @@ export const INTENDED: readonly IntendedDifference[] = [
     step: 'topic partitions',
     path: 'topics.topicAuthorizedOperations',
     reason:
-      'Kafka tells what may be done with a topic that does not exist; Moldau leaves the field at its default.',
+      'Kafka reports the authorized operations of a topic that does not exist. Moldau leaves the ' + 'field at its default.',
   },
   {
-    step: 'transactions: a third producer, while it is under way',
+    step: 'transactions: a third producer, during a transaction',
     path: '',
     reason:
-      'Kafka answers CONCURRENT_TRANSACTIONS until the open transaction has been aborted; Moldau lets the request wait for that, up to 50 ms, and answers it.',
+      'Kafka returns CONCURRENT_TRANSACTIONS until the open transaction is aborted. Moldau waits up ' + 'to 50 ms for the abort and then succeeds.',
   },
   {
     step: 'transactions: a third producer',
     path: 'producerEpoch',
-    reason: 'One epoch ahead, because the request before, which Kafka refused, was answered.',
+    reason: 'One epoch higher, because the previous request succeeded on Moldau and failed on Kafka.',
   },
   {
     step: 'transactions: describe at the end',
     path: '.producerEpoch',
-    reason: 'Likewise one ahead.',
+    reason: 'One epoch higher, for the same reason.',
   },
-  ...['access: create a rule of any', 'access: create a rule of what matches'].map((step) => ({
+  ...['acls: create with ANY', 'acls: create with MATCH'].map((step) => ({
     step,
     path: 'results.errorCode',
     reason:
-      'With an authorizer Kafka answers UNKNOWN_SERVER_ERROR, because what it makes of the rule throws; INVALID_REQUEST says that the fault lies with the request.',
+      'With an authorizer, Kafka throws while converting the ACL and returns UNKNOWN_SERVER_ERROR. ' + 'INVALID_REQUEST correctly blames the request.',
   })),
   {
     step: 'alter configs: unknown operation',
     path: 'responses.errorCode',
     reason:
-      'Kafka answers UNKNOWN_SERVER_ERROR, because decoding the operation throws; INVALID_REQUEST says that the fault lies with the request.',
+      'Kafka throws while decoding the operation and returns UNKNOWN_SERVER_ERROR. INVALID_REQUEST ' + 'correctly blames the request.',
   },
   {
     step: 'produce: null',
     path: '',
-    reason: 'Kafka never answers (a defect there); Moldau says INVALID_RECORD.',
+    reason: 'Kafka never responds, which is a bug. Moldau returns INVALID_RECORD.',
   },
   {
     step: 'produce: LogAppendTime set by the client',
     path: 'responses.partitionResponses',
     reason:
-      'Kafka takes the batch and clears the flag. Only the log may set it: a producer that does is defective, and is told so.',
+      'Kafka accepts the batch and clears the flag. Only the broker may set the flag, so Moldau ' + 'reports the producer\'s bug.',
   },
   {
     step: 'produce: sequence 0 again',
     path: '.logAppendTimeMs',
     reason:
-      'To a repeated batch Kafka tells the timestamp of the first as if the log had stamped it, with CreateTime too; Moldau answers as it did the first time.',
+      'For a duplicate batch, Kafka returns the original timestamp as a log append time, even with ' + 'CreateTime. Moldau repeats its original response.',
   },
   {
     step: 'produce: ',
     path: '.logStartOffset',
     reason:
-      'Kafka tells the log start offset with some refusals; no client reads it there, and Moldau tells it only with success.',
+      'Kafka returns the log start offset with some errors, where no client reads it. Moldau returns ' + 'it only on success.',
   },
   {
     step: 'fetch: unknown',
     path: '.abortedTransactions',
     reason:
-      'An empty list and null mean the same beside an error; Kafka sends one with some errors and the other with others.',
+      'With an error, an empty list and null are equivalent. Kafka\'s choice depends on the error.',
   },
   {
     step: 'batches: ',
     path: '.logStartOffset',
-    reason: 'As with other produce requests that are refused.',
+    reason: 'Same as for other rejected Produce requests.',
   },
   {
     step: 'transactions in partitions: produce: ',
     path: '.logStartOffset',
-    reason: 'As with other produce requests that are refused.',
+    reason: 'Same as for other rejected Produce requests.',
   },
   {
     step: 'transactions in partitions: produce: the second again',
     path: '.logAppendTimeMs',
-    reason: 'As with other repeated batches.',
+    reason: 'Same as for other duplicate batches.',
   },
   {
     step: 'batches: idempotent, again',
     path: '.logAppendTimeMs',
-    reason: 'As with other repeated batches.',
+    reason: 'Same as for other duplicate batches.',
   },
   {
-    step: 'batches: damaged',
+    step: 'batches: corrupt',
     path: '.errorCode',
     reason:
-      'Kafka answers UNKNOWN_SERVER_ERROR, because reading the batch throws; INVALID_RECORD says that the fault lies with the batch.',
+      'Kafka throws while reading the batch and returns UNKNOWN_SERVER_ERROR. INVALID_RECORD ' + 'correctly blames the batch.',
   },
   {
     step: 'batches: garbage',
     path: '.errorCode',
-    reason: 'As with other damaged batches.',
+    reason: 'Same as for other corrupt batches.',
   },
-  ...['a base timestamp of 2^60', 'a base timestamp of -2^60', 'fetch senseless'].map((step) => ({
+  ...['a base timestamp of 2^60', 'a base timestamp of -2^60', 'fetch malformed'].map((step) => ({
     step: `batches: ${step}`,
     path: 'responses',
     reason:
-      'Moldau knows timestamps up to 2^53 ms, 285,000 years from now, and refuses the whole batch. Kafka refuses each record that lies in the future, and stores any past.',
+      'Moldau supports timestamps up to 2^53 ms (285,000 years) and rejects the whole batch beyond ' + 'that. Kafka rejects each record in the future and stores any past timestamp.',
   })),
   {
     step: 'batches: offsets with a gap',
     path: 'responses.partitionResponses',
     reason:
-      'Kafka takes the batch as it is (not compressed), gives its records other offsets (recompressed) or answers UNKNOWN_SERVER_ERROR (in gzip). No client sends such a batch, and Moldau refuses it.',
+      'Kafka stores the batch unchanged (uncompressed), reassigns its offsets (recompressed) or ' + 'returns UNKNOWN_SERVER_ERROR (gzip). No client sends such a batch, and Moldau rejects it.',
   },
 ];

@@ -44,7 +44,7 @@ export function* differences(
   for (const [request, byRound] of ours)
     for (const [round, answer] of byRound) {
       const theirs = kafkas.get(request)?.get(round);
-      assert.ok(theirs !== undefined, `Kafka was asked "${request}" in "${round}"`);
+      assert.ok(theirs !== undefined, `a Kafka response is recorded for "${request}" in "${round}"`);
       for (const difference of differingFields(theirs, answer)) yield { ...difference, request, round };
     }
 }

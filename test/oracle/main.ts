@@ -39,9 +39,9 @@ class Server {
     try {
       const client = this.#clients.get(by) ?? (await WireClient.open(this.#port));
       this.#clients.set(by, client);
-      const answer = await inTime(askByName(client, step.api, step.fields(this.memory), step.version));
-      step.keep?.(answer, this.memory);
-      return answer;
+      const response = await inTime(askByName(client, step.api, step.fields(this.memory), step.version));
+step.keep?.(response, this.memory);
+return response;
     } catch (error) {
       this.#clients.get(by)?.close();
       this.#clients.delete(by);
@@ -59,7 +59,7 @@ const ANSWER_LIMIT_MS = 6000;
 
 async function inTime<Result>(work: Promise<Result>): Promise<Result> {
   const { promise: late, reject } = Promise.withResolvers<never>();
-  const timer = setTimeout(() => reject(new Error('no answer in time')), ANSWER_LIMIT_MS);
+  const timer = setTimeout(() => reject(new Error('timed out waiting for a response')), ANSWER_LIMIT_MS);
   try {
     return await Promise.race([work, late]);
   } finally {
@@ -104,6 +104,6 @@ for (const intended of INTENDED) {
     process.stdout.write(`no longer differs: ${intended.step} ${intended.path}\n`);
 }
 process.stdout.write(
-  `${STEPS.length} requests compared, ${differing} differ unintendedly, ${used.size} differ as intended\n`,
+  `${STEPS.length} requests compared, ${differing} with unintended differences, ${used.size} ` + 'intended differences\n',
 );
 process.exitCode = differing === 0 ? 0 : 1;

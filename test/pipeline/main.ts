@@ -29,7 +29,7 @@ async function run(): Promise<void> {
     values.targets.split(',').map(async (name) => {
       const target = TARGETS[name];
       if (target === undefined)
-        throw new Error(`no target ${name}: there are ${Object.keys(TARGETS).join(', ')}`);
+        throw new Error(`unknown target ${name}: expected one of ${Object.keys(TARGETS).join(', ')}`);
       const service = await KillableService.start(target.service);
       stack.defer(() => service.end());
       services.set(name, service);

@@ -77,11 +77,11 @@ export async function runPipeline(options: PipelineOptions): Promise<readonly st
       const sent = send(kafka, at * part, Math.min(options.clicks, (at + 1) * part));
       // Kill while some of these clicks have been delivered and others have not.
       brought = await moreThan(kafka, [...services.keys()], brought);
-      say(`${passed()}: ${name} is killed`);
+      say(`${passed()}: killing ${name}`);
       await Promise.all([kill(), sent]);
     }
     await Promise.all(comingBack);
-    say(`${passed()}: everything works again`);
+    say(`${passed()}: all components have recovered`);
     await arrival(kafka, [...services.keys()]);
     say(`${passed()}: ${options.clicks} clicks have arrived`);
     worker.kill('SIGTERM');
@@ -127,7 +127,7 @@ const PLACES = Array.from({ length: PARTITIONS }, (_, partition) => ({ topic: 'c
 
 /** Waits until the connectors' total committed offset exceeds `before`, and returns the new total. */
 async function moreThan(kafka: Kafka, names: readonly string[], before: number): Promise<number> {
-  return await patiently('any more clicks', async () => {
+  return await patiently('waiting for progress', async () => {
     const committed = await Promise.all(names.map((name) => progressOf(kafka, name)));
     const sum = committed.reduce((total, { done }) => total + done, 0);
     return { value: sum > before ? sum : undefined, left: `still ${before}` };
@@ -136,7 +136,7 @@ async function moreThan(kafka: Kafka, names: readonly string[], before: number):
 
 /** Resolves when all connectors have committed every record. */
 async function arrival(kafka: Kafka, names: readonly string[]): Promise<void> {
-  await patiently('all clicks', async () => {
+  await patiently('waiting for all clicks', async () => {
     const committed = await Promise.all(names.map((name) => progressOf(kafka, name)));
     const left = names.flatMap((name, at) => {
       const { all, done } = committed[at]!;
@@ -164,7 +164,7 @@ async function patiently<T>(
   for (const limit = performance.now() + ARRIVAL_MS; ;) {
     const { value, left } = await look();
     if (value !== undefined) return value;
-    if (performance.now() > limit) throw new Error(`${what}: not within ${ARRIVAL_MS} ms; ${left}`);
+    if (performance.now() > limit) throw new Error(`${what}: timed out after ${ARRIVAL_MS} ms; ${left}`);
     await delay(200);
   }
 }
@@ -188,7 +188,7 @@ function wrongNumbers(where: string, found: readonly number[], wanted: number): 
   const sorted = Float64Array.from(found).sort();
   const at = sorted.findIndex((number, place) => number !== place);
   if (at < 0 && sorted.length === wanted) return [];
-  return [`${where} has ${sorted.length} clicks, not ${wanted}; where ${at} should be is ${sorted[at]}`];
+  return [`${where} has ${sorted.length} clicks, expected ${wanted}; position ${at} holds ${sorted[at]}`];
 }
 
 /** Checks that each partition's files, concatenated, equal the topic's records. */
@@ -215,7 +215,7 @@ async function readAgain(kafka: Kafka): Promise<readonly (readonly string[])[]> 
   for await (const { partition, offset, value } of consumer) {
     const read = records[partition]!;
     if (offset !== read.length)
-      throw new Error(`clicks-${partition}: offset ${offset} comes behind ${read.length - 1}`);
+      throw new Error(`clicks-${partition}: offset ${offset} follows ${read.length - 1}`);
     read.push(Buffer.from(value!).toString());
     if (--missing === 0) break;
   }

@@ -117,7 +117,7 @@ async function searchAll(index: string): Promise<readonly number[]> {
       body: JSON.stringify(query),
     });
     if (!response.ok)
-      throw new Error(`the search engine answers ${response.status}: ${await response.text()}`);
+      throw new Error(`the search engine returned ${response.status}: ${await response.text()}`);
     const { hits } = (await response.json()) as {
       hits: { hits: { _source: { n: number }; sort: unknown }[] };
     };

@@ -50,7 +50,7 @@ async function runAll(): Promise<void> {
       const broker = await startTestedBroker(choice);
       const withTools = values.protocol === 'streams' && !faults;
       const tools = withTools ? await JavaTools.install(broker.bootstrap) : undefined;
-      const name = `${streamsCase.program} by ${values.protocol}, ${faults ? 'with faults' : 'without faults'}`;
+      const name = `${streamsCase.program} with the ${values.protocol} protocol, ` + `${faults ? 'with faults' : 'without faults'}`;
       try {
         const kills = faults ? Number(values.kills) : 0;
         const { figures, violations } = await runStreams({
@@ -74,7 +74,7 @@ async function runAll(): Promise<void> {
       } catch (error) {
         failed += 1;
         say(`${name}: FAILED (seed ${seed}): ${error instanceof Error ? error.message : String(error)}`);
-        say(`  the broker's last words: ${broker.process?.log.slice(-1500) ?? ''}`);
+        say(`  end of the broker log: ${broker.process?.log.slice(-1500) ?? ''}`);
       } finally {
         await tools?.close();
         await broker.end();

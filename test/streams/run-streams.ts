@@ -60,7 +60,7 @@ async function pauseUnderWay(
   say: (line: string) => void,
 ): Promise<void> {
   await progress.exceeds(progress.total / 4, PATIENCE_S * 1000);
-  say(`  the second paused at ${progress.done} of ${progress.total}`);
+  say(`  paused the second instance at ${progress.done} of ${progress.total}`);
   await instance.pause(PAUSE_MS);
 }
 

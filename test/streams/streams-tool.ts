@@ -5,10 +5,10 @@ import type { JavaTools } from '../interop/java/tools.ts';
 export async function violationsOfRunningGroup(tools: JavaTools, group: string): Promise<string[]> {
   const about = ['--describe', '--group', group];
   const violations = [
-    expects('the list', await tools.run('streams', ['--list', '--state']), `^${group}\\s+Stable`),
-    expects('its state', await tools.run('streams', [...about, '--state']), `^${group}\\s.*\\sStable\\s`),
-    expects('its members', await tools.run('streams', [...about, '--members']), `^${group}\\s.*\\d`),
-    expects('its offsets', await tools.run('streams', about), `^${group}\\s+${group}-\\w+\\s+0\\s+\\d+`),
+    expects('the group list', await tools.run('streams', ['--list', '--state']), `^${group}\\s+Stable`),
+    expects('the state', await tools.run('streams', [...about, '--state']), `^${group}\\s.*\\sStable\\s`),
+    expects('the members', await tools.run('streams', [...about, '--members']), `^${group}\\s.*\\d`),
+    expects('the offsets', await tools.run('streams', about), `^${group}\\s+${group}-\\w+\\s+0\\s+\\d+`),
   ];
   return violations.flat();
 }
@@ -17,8 +17,8 @@ export async function violationsOfRunningGroup(tools: JavaTools, group: string):
 export async function violationsOfDeletion(tools: JavaTools, group: string): Promise<string[]> {
   await tools.run('streams', ['--delete', '--group', group]);
   const left = await tools.run('streams', ['--list']);
-  return left.split('\n').includes(group) ? [`${group} is there after its deletion`] : [];
+  return left.split('\n').includes(group) ? [`${group} is still listed after its deletion`] : [];
 }
 
 const expects = (what: string, text: string, pattern: string): string[] =>
-  new RegExp(pattern, 'm').test(text) ? [] : [`kafka-streams-groups tells otherwise of ${what}: ${text}`];
+  new RegExp(pattern, 'm').test(text) ? [] : [`unexpected kafka-streams-groups output for ${what}: ${text}`];

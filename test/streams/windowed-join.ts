@@ -29,7 +29,7 @@ export function windowedJoin(records: number, partitions: number, seed: number, 
     ],
     output: 'pairs',
     outputCount: expected.size,
-    violationsOf: (output) => violationsOf(output, expected),
+    violationsOf: (output) => checkPairs(output, expected),
   };
 }
 
@@ -44,12 +44,12 @@ function pairsOf(left: readonly TopicRecord[], right: readonly TopicRecord[]): S
   return pairs;
 }
 
-function violationsOf(output: readonly ReadRecord[], expected: ReadonlySet<string>): string[] {
+function checkPairs(output: readonly ReadRecord[], expected: ReadonlySet<string>): string[] {
   const violations: string[] = [];
   const found = new Set<string>();
   for (const { value, partition, offset } of output) {
-    if (found.has(value)) violations.push(`the pair ${value} comes again at ${partition}:${offset}`);
-    else if (!expected.has(value)) violations.push(`${value} at ${partition}:${offset} is no pair`);
+    if (found.has(value)) violations.push(`the pair ${value} is duplicated at ${partition}:${offset}`);
+    else if (!expected.has(value)) violations.push(`${value} at ${partition}:${offset} is not a valid pair`);
     found.add(value);
   }
   for (const pair of expected) if (!found.has(pair)) violations.push(`the pair ${pair} is missing`);

@@ -25,22 +25,22 @@ export function wordCount(lines: number, partitions: number, seed: number, now: 
     inputs: [{ topic: 'lines', records }],
     output: 'counts',
     outputCount: lines * WORDS_PER_LINE,
-    violationsOf: (output) => violationsOf(output, expected),
+    violationsOf: (output) => checkCounts(output, expected),
   };
 }
 
-function violationsOf(output: readonly ReadRecord[], expected: ReadonlyMap<string, number>): string[] {
+function checkCounts(output: readonly ReadRecord[], expected: ReadonlyMap<string, number>): string[] {
   const violations: string[] = [];
   const counted = new Map<string, number>();
   for (const { key, value, partition, offset } of output) {
     const next = (counted.get(key) ?? 0) + 1;
     if (Number(value) !== next)
-      violations.push(`${key} goes to ${value} at ${partition}:${offset}, where ${next} is due`);
+      violations.push(`${key} has the count ${value} at ${partition}:${offset}, expected ${next}`);
     counted.set(key, Number(value));
   }
   for (const [word, count] of expected) {
     const last = counted.get(word) ?? 0;
-    if (last !== count) violations.push(`${word} was there ${count} times, the last count is ${last}`);
+    if (last !== count) violations.push(`${word} occurred ${count} times, but its last count is ${last}`);
   }
   return violations;
 }

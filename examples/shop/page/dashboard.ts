@@ -135,7 +135,7 @@ function trouble(text: string | undefined): void {
   element('trouble').textContent = text ?? '';
 }
 
-const news = new EventSource('/news');
+const news = new EventSource('/updates');
 news.addEventListener('message', ({ data }: MessageEvent<string>) => {
   last = JSON.parse(data) as PageNews;
   draw();

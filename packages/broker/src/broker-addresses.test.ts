@@ -11,7 +11,7 @@ function told(...sets: string[]): string[] {
   return Object.values(broker?.endpoints ?? {}).map(({ host, port }) => `${host}:${port}`);
 }
 
-test('clients of TLS are told the name of a listener, which is in its certificate', () => {
+test('a TLS listener advertises its host name, which is in its certificate', () => {
   const map = 'listener.security.protocol.map=A:PLAINTEXT,B:SSL,C:SSL';
   assert.deepEqual(told('listeners=A://kafka.example:0,B://kafka.example:0,C://:0', map), [
     '10.0.0.1:9001',

@@ -160,7 +160,7 @@ export class Broker {
       topics: new TopicsOfImage(image),
       verifier: partitionVerifier,
       onError: (error) =>
-        logger.error({ err: error }, 'what the group coordinator decided could not be stored'),
+        logger.error({ event: 'group.write_failed', err: error }, 'group coordinator failed to store its state'),
     });
     this.transactions = transactionsOfBroker({
       ...options,

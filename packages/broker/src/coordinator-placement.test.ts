@@ -9,14 +9,14 @@ import type { Partitions } from './partition/partitions.ts';
 import { GROUP_METADATA_TOPIC } from './settings/internal-topics.ts';
 import { silentLogger } from './telemetry/logger.ts';
 
-test('a broker coordinates from the moment on that the cluster says so: requests wait while the partition is opened', async () => {
+test('a broker becomes coordinator immediately and loads its state once the partition is open', async () => {
   const { clock } = SimulatedScheduler.fromSeed(1);
   const told: string[] = [];
   const coordinator = {
     async onLeader(partition: number, _epoch: number, log: CoordinatorLog): Promise<void> {
       told.push(`leads ${partition}`);
       await log.load({ record: () => {}, marker: () => {} });
-      told.push(`has read ${partition}`);
+      told.push(`has loaded ${partition}`);
     },
     onResigned: () => {},
   };
@@ -44,6 +44,6 @@ test('a broker coordinates from the moment on that the cluster says so: requests
   assert.deepEqual(told, ['leads 0']);
   opened.resolve();
   await new Promise(setImmediate);
-  assert.deepEqual(told, ['leads 0', 'has read 0']);
+  assert.deepEqual(told, ['leads 0', 'has loaded 0']);
   placement.close();
 });

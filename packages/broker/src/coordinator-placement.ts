@@ -36,17 +36,17 @@ const KINDS: readonly Kind[] = [
   {
     topic: GROUP_METADATA_TOPIC,
     of: (broker) => broker.groups,
-    failure: 'the groups of a partition of __consumer_offsets could not be loaded',
+    failure: 'failed to load group state from __consumer_offsets',
   },
   {
     topic: TRANSACTION_STATE_TOPIC,
     of: (broker) => broker.transactions,
-    failure: 'the transactions of a partition of __transaction_state could not be loaded',
+    failure: 'failed to load transaction state from __transaction_state',
   },
   {
     topic: SHARE_STATE_TOPIC,
     of: (broker) => broker.shares.coordinator,
-    failure: 'what share groups do could not be loaded from a partition of __share_group_state',
+    failure: 'failed to load share group state from __share_group_state',
   },
 ];
 
@@ -137,7 +137,7 @@ export class CoordinatorPlacement {
     kind
       .of(broker)
       .onLeader(index, told.leaderEpoch, new OpeningCoordinatorLog(this.#opened(kind, index, told)))
-      .catch((error: unknown) => this.#logger.error({ partition: index, err: error }, kind.failure));
+      .catch((error: unknown) => this.#logger.error({ event: 'coordinator.load_failed', partition: index, err: error }, kind.failure));
   }
 
   /**

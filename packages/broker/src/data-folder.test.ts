@@ -4,7 +4,7 @@ import { SimulatedDisk } from '@moldau/runtime/simulated/simulated-disk.ts';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 import { openDataFolder, type DataFolderError } from './data-folder.ts';
 
-test('a folder that was opened survives every power cut, with the folders above that had to be made', async () => {
+test('a newly created data directory and its parents survive a power failure', async () => {
   for (let seed = 0; seed < 50; seed++) {
     const disk = new SimulatedDisk({ random: new SeededRandom(seed) });
     await openDataFolder(disk, '/srv/moldau/data');
@@ -13,7 +13,7 @@ test('a folder that was opened survives every power cut, with the folders above 
   }
 });
 
-test('one owner at a time', async () => {
+test('only one process can open the directory at a time', async () => {
   const disk = new SimulatedDisk();
   const folder = await openDataFolder(disk, '/data');
   await assert.rejects(
@@ -24,7 +24,7 @@ test('one owner at a time', async () => {
   await (await openDataFolder(disk, '/data')).release();
 });
 
-test('a folder of another version, or an unreadable one, is left alone', async () => {
+test('rejects an unsupported or unreadable format version without changing anything', async () => {
   for (const content of ['{ "format": 2 }', '{ "format": "1" }', 'no json', '', 'null']) {
     const disk = new SimulatedDisk();
     await disk.makeDirectory('/data');
@@ -40,7 +40,7 @@ test('a folder of another version, or an unreadable one, is left alone', async (
   }
 });
 
-test("a Kafka broker's folder is left alone", async () => {
+test('rejects a Kafka log directory without changing it', async () => {
   const disk = new SimulatedDisk();
   await disk.makeDirectory('/data');
   await (await disk.open('/data/meta.properties', { mode: 'create' })).close();
@@ -52,7 +52,7 @@ test("a Kafka broker's folder is left alone", async () => {
   assert.equal(await disk.exists('/data/moldau.json'), false);
 });
 
-test('a folder is not used with a cluster once and without another time', async () => {
+test('rejects a directory that belongs to the other storage engine', async () => {
   for (const [trace, ofCluster, message] of [
     ['metadata/cluster.json', false, /--cluster and --bucket/],
     ['logs/checkpoint', true, /moldau migrate --from \/data/],
@@ -66,7 +66,7 @@ test('a folder is not used with a cluster once and without another time', async 
   }
 });
 
-test('what an adoption has left behind that did not end is removed', async () => {
+test('removes the leftovers of an interrupted adoption', async () => {
   const disk = new SimulatedDisk();
   await disk.makeDirectory('/data/adopting/orders-0');
   await (await openDataFolder(disk, '/data')).release();

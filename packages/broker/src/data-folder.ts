@@ -66,7 +66,7 @@ async function takeLock(disk: Disk, folder: string): Promise<DiskLock> {
     if (!(error instanceof DiskError) || error.code !== 'LOCKED') throw error;
     throw new DataFolderError(
       'LOCKED',
-      `the data folder ${folder} belongs to another process (${error.message}). Stop that one first. A second broker needs a folder of its own: --data.`,
+      `the data directory ${folder} belongs to another process (${error.message}). Stop that ` + 'process, or choose another directory with --data.',
       { cause: error },
     );
   }
@@ -78,7 +78,7 @@ async function checkVersion(disk: Disk, folder: string): Promise<void> {
     if (await disk.exists(`${folder}/meta.properties`)) {
       throw new DataFolderError(
         'FORMAT',
-        `the data folder ${folder} holds the data of a Kafka broker (meta.properties), which this program does not work on. Nothing was changed. Stop Kafka and copy its topics into another folder with "moldau adopt --from ${folder} --data <folder>", or use another folder.`,
+        `the data directory ${folder} contains Apache Kafka data (meta.properties), which Moldau ` + 'cannot use directly. Nothing was changed. Stop Kafka and import its topics with "moldau adopt ' + `--from ${folder} --data <dir>", or use another directory.`,
       );
     }
     await writeVersion(disk, folder, path);
@@ -87,10 +87,10 @@ async function checkVersion(disk: Disk, folder: string): Promise<void> {
   const found = await readVersion(disk, path);
   if (found === DATA_FORMAT) return;
   const what =
-    found === undefined ? 'cannot be read' : `says format ${found}, this program knows format ${DATA_FORMAT}`;
+    found === undefined ? 'cannot be read' : `has format ${found}, but this release supports format ${DATA_FORMAT}`;
   throw new DataFolderError(
     'FORMAT',
-    `${path} ${what}. Nothing was changed. Use the version of Moldau that wrote the folder, or another folder.`,
+    `${path} ${what}. Nothing was changed. Use the Moldau release that wrote this directory, or ` + 'another directory.',
   );
 }
 
@@ -104,8 +104,8 @@ async function checkEngine(disk: Disk, folder: string, ofCluster: boolean): Prom
   throw new DataFolderError(
     'ENGINE',
     ofCluster
-      ? `the data folder ${folder} holds topics of a broker without a cluster, which would not be served. Nothing was changed. Give this process a folder of its own with --data; "moldau migrate --from ${folder} --to <postgres://...> --bucket <s3://...>" brings the topics into a new cluster.`
-      : `the data folder ${folder} belongs to a process of a cluster, and no cluster was named. Nothing was changed. Start with --cluster and --bucket (or MOLDAU_CLUSTER and MOLDAU_BUCKET), or use another folder.`,
+      ? `the data directory ${folder} contains topics of a standalone broker, which would not be ` + 'served in cluster mode. Nothing was changed. Choose another directory with --data, or copy ' + `the topics into a new cluster with "moldau migrate --from ${folder} --to <postgres://...> ` + '--bucket <s3://...>".'
+      : `the data directory ${folder} belongs to a cluster member, but no cluster was specified. ` + 'Nothing was changed. Start with --cluster and --bucket (or MOLDAU_CLUSTER and MOLDAU_BUCKET), ' + 'or use another directory.',
   );
 }
 

@@ -35,12 +35,12 @@ const TIMEOUT_MS = 10_000;
 export function deadLettersOfBroker(options: DeadLettersOfBrokerOptions): DeadLetters {
   return new DeadLetters({
     ...options,
-    topicOf: (groupId, sourceTopic) => topicOf(options, groupId, sourceTopic),
-    produce: (topic, partition, records) => produce(options, topic, partition, records),
+    topicOf: (groupId, sourceTopic) => resolveDeadLetterTopic(options, groupId, sourceTopic),
+    produce: (topic, partition, records) => produceToLeader(options, topic, partition, records),
   });
 }
 
-async function topicOf(
+async function resolveDeadLetterTopic(
   options: DeadLettersOfBrokerOptions,
   groupId: string,
   sourceTopic: string,
@@ -51,7 +51,7 @@ async function topicOf(
   if (name === '') return undefined;
   const { deadLetterPrefix, createsDeadLetterTopics } = settings.share;
   if (name.startsWith('__') || !name.startsWith(deadLetterPrefix))
-    return `the name of ${name} does not begin with errors.deadletterqueue.topic.name.prefix (${deadLetterPrefix})`;
+    return `the name ${name} does not begin with errors.deadletterqueue.topic.name.prefix (${deadLetterPrefix})`;
   const createsTopic = createsDeadLetterTopics && !metadata.image.topics.has(name);
   const write = { topic: name, createsTopic, copiedTopic: copies ? sourceTopic : undefined };
   for (const grantor of grantorsOf(access, metadata.image, groupId)) {
@@ -62,13 +62,13 @@ async function topicOf(
   }
   if (createsTopic) await options.createTopic(name);
   const topic = metadata.image.topics.get(name);
-  if (topic === undefined) return `there is no topic ${name}`;
+  if (topic === undefined) return `topic ${name} does not exist`;
   return topicConfigOf(metadata.image, settings, name).takesDeadLetters
     ? { name, partitions: topic.partitions.length, copies }
     : `${name} does not have errors.deadletterqueue.group.enable=true`;
 }
 
-async function produce(
+async function produceToLeader(
   { metadata, peers }: DeadLettersOfBrokerOptions,
   name: string,
   index: number,

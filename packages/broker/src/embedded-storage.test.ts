@@ -4,7 +4,7 @@ import { batchOf } from './testing/batches.ts';
 import { createTopic, fetch, produce } from './testing/calls.ts';
 import { simulate } from './testing/simulated-cluster.ts';
 
-test('a broker starts and serves reads again and again on a disk that others keep full', () =>
+test('a broker restarts repeatedly and serves reads on a full disk', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'topic', 1);

@@ -28,7 +28,7 @@ export async function openListenersTls(
   try {
     for (const { name, tls } of listeners) {
       if (tls === undefined) continue;
-      assert(surroundings.network.secured !== undefined, 'the network has no TLS');
+      assert(surroundings.network.secured !== undefined, 'this Network implementation does not support TLS');
       const settings = (): TlsSettings =>
         current().listeners.find((listener) => listener.name === name)?.tls ?? tls;
       const certificates = await ListenerCertificates.open(name, settings, surroundings);

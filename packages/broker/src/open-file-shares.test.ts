@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { openFileShares } from './open-file-shares.ts';
 
-it('files and connections have shares of the limit, whatever it is', () => {
+it('divides any open file limit between segments and connections', () => {
   assert.deepEqual(openFileShares(undefined, 3), { segments: 1000, connections: Infinity });
   assert.deepEqual(openFileShares(1024, 1), { segments: 108, connections: 648 });
   assert.deepEqual(openFileShares(1024, 3), { segments: 108, connections: 216 });

@@ -13,7 +13,7 @@ export async function ownRequest(
   request: unknown,
 ): Promise<unknown> {
   const api = apis.get(apiKey);
-  if (api === undefined) throw new TypeError(`this broker has no API of key ${apiKey}`);
+  if (api === undefined) throw new TypeError(`unsupported API key ${apiKey}`);
   return api.handle(services, ownContext(services, api.request.highestVersion), request);
 }
 

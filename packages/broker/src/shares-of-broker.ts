@@ -98,7 +98,7 @@ export function sharesOfBroker(options: SharesOptions): Shares {
       begin: (beginning) => inTurn(() => store.begin(beginning)),
       forget: (id) => inTurn(() => store.forget(id)),
       summarize: (id) => inTurn(() => store.summarize(id)),
-      endOffsetOf: (topicId, partition) => endOffsetOf(options, topicId, partition),
+      endOffsetOf: (topicId, partition) => fetchEndOffset(options, topicId, partition),
     },
     coordinator: new ShareCoordinator({
       clock,
@@ -115,7 +115,7 @@ export function sharesOfBroker(options: SharesOptions): Shares {
         return name !== undefined && metadata.image.topics.get(name)?.partitions[partition] !== undefined;
       },
       onError: (error) =>
-        logger.error({ err: error }, 'what the share coordinator decided could not be stored'),
+        logger.error({ event: 'share.write_failed', err: error }, 'share coordinator failed to store its state'),
     }),
   };
 }
@@ -143,20 +143,20 @@ function sharePartitions(
       createTopic: (name) => options.createDeadLetterTopic(name),
       onLost: (id, givenUp, reason) =>
         logger.error(
-          { ...described(id, givenUp), reason },
-          'the dead-letter topic of a share group does not take what the group has given up',
+          { event: 'share.dead_letter_failed', ...described(id, givenUp), reason },
+          'failed to write archived records to the dead-letter topic',
         ),
     }),
     onExhausted: (id, ranges) =>
       logger.warn(
-        described(id, ranges),
-        'a share group has given up records: they were delivered as often as may be, and nobody accepted them',
+        { event: 'share.delivery_limit_reached', ...described(id, ranges) },
+        'delivery limit reached, share group records archived',
       ),
   });
 }
 
 /** Queries the partition's leader for its end offset. */
-async function endOffsetOf(
+async function fetchEndOffset(
   { metadata, peers }: SharesOptions,
   topicId: string,
   partitionIndex: number,

@@ -261,7 +261,7 @@ function clientTelemetry(
 }
 
 const noWeb = (url: string): Promise<never> =>
-  Promise.reject(new Error(`${url} cannot be read in this world`));
+  Promise.reject(new Error(`cannot fetch ${url}: the runtime has no readUrl function`));
 
 /** Binds all listeners. Returns each broker's addresses, in the order of `listeners`. */
 async function listen(

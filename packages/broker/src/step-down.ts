@@ -34,7 +34,7 @@ export class StepDown {
     else if (this.#suspended) {
       this.#suspended = false;
       for (const broker of this.#brokers) broker.open();
-      this.#logger.info('part of the cluster again: clients are served');
+      this.#logger.info({ event: 'cluster.serving_resumed' },'rejoined the cluster, serving clients again');
     }
   }
 
@@ -53,8 +53,8 @@ export class StepDown {
     }
     this.#suspended = true;
     for (const broker of this.#brokers) broker.suspend();
-    this.#logger.warn(
-      'others lead what this process led: its clients are sent to them until it hears of the cluster again',
+    this.#logger.warn({ event: 'cluster.serving_suspended' },
+      'removed from the cluster, rejecting clients until rejoined',
     );
   }
 }

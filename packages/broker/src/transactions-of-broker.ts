@@ -55,11 +55,11 @@ export function transactionsOfBroker(options: TransactionsOptions): TransactionC
       }),
     },
     producerIds: new ProducerIds(metadata),
-    leaderOf: (topic, partition) => leaderOf(metadata.image, topic, partition),
+    leaderOf: (topic, partition) => findMarkerLeader(metadata.image, topic, partition),
     writeTxnMarkers: (brokerId, request) => peers.ask(brokerId, WRITE_MARKERS, request),
-    onMarkerDelay: (delay) => logger.warn({ ...delay }, 'the end of a transaction cannot be written yet'),
+    onMarkerDelay: (delay) => logger.warn({ event: 'transaction.marker_delayed', ...delay }, 'transaction marker cannot be written yet, will retry'),
     onError: (error) =>
-      logger.error({ err: error }, 'what the transaction coordinator decided could not be stored'),
+      logger.error({ event: 'transaction.write_failed', err: error }, 'transaction coordinator failed to store its state'),
   });
 }
 
@@ -91,7 +91,7 @@ function transactionPartitions(image: MetadataImage, settings: BrokerSettings): 
  * A partition that is missing from the metadata has been deleted, because the metadata is durable and
  * authoritative.
  */
-function leaderOf(image: MetadataImage, topic: string, partition: number): MarkerLeader {
+function findMarkerLeader(image: MetadataImage, topic: string, partition: number): MarkerLeader {
   const found = image.topics.get(topic)?.partitions[partition];
   if (found === undefined) return { kind: 'gone' };
   return image.brokers.has(found.leader) ? { kind: 'leader', brokerId: found.leader } : { kind: 'none' };

@@ -19,7 +19,7 @@ export class Undo {
       return await work();
     } catch (error) {
       await this.run().catch((also: unknown) =>
-        this.#logger.error({ err: also }, 'the failed start could not be undone'),
+        this.#logger.error({ event: 'process.cleanup_failed', err: also }, 'cleanup after a failed startup also failed'),
       );
       throw error;
     }
@@ -40,6 +40,6 @@ export class Undo {
       }
     }
     if (failures.length === 1) throw failures[0];
-    if (failures.length > 1) throw new AggregateError(failures, 'several parts could not be stopped');
+    if (failures.length > 1) throw new AggregateError(failures, 'several components failed to stop');
   }
 }

@@ -5,7 +5,7 @@ import { DatabaseError } from './database/database.ts';
 import { silentLogger } from './telemetry/logger.ts';
 import { waitForService } from './wait-for-service.ts';
 
-describe('a start', () => {
+describe('waitForService', () => {
   const startWith = async (
     work: (attempt: number) => Promise<string>,
   ): Promise<{ result: string; seconds: number; lines: number }> => {
@@ -21,7 +21,7 @@ describe('a start', () => {
     return { result, seconds: Math.round((clock.monotonic() - began) / 1000), lines };
   };
 
-  it('waits for PostgreSQL to come back, and says so once', async () => {
+  it('waits for PostgreSQL to become available and logs once', async () => {
     const outcome = await startWith(async (attempt) => {
       if (attempt <= 20) throw new DatabaseError('UNAVAILABLE', 'it is starting up');
       return 'open';
@@ -29,7 +29,7 @@ describe('a start', () => {
     assert.deepEqual(outcome, { result: 'open', seconds: 20, lines: 1 });
   });
 
-  it('does not wait for ever, nor for what stays as it is', async () => {
+  it('stops after the timeout, and immediately on a permanent error', async () => {
     const fails = (code: 'UNAVAILABLE' | 'REFUSED') => (): Promise<string> =>
       Promise.reject(new DatabaseError(code, 'no'));
     assert.deepEqual(await startWith(fails('UNAVAILABLE')), { result: 'no', seconds: 60, lines: 1 });

@@ -21,7 +21,7 @@ export async function waitForService<Result>(
       return await work();
     } catch (error) {
       if ((error as { code?: unknown }).code !== 'UNAVAILABLE' || clock.monotonic() >= end) throw error;
-      if (!told) logger.warn({ err: error }, 'the start waits for a service that does not answer');
+      if (!told) logger.warn({ event: 'process.waiting_for_service', err: error }, 'startup is waiting for an unavailable service');
     }
     await new Promise<void>((resolve) => clock.setTimer(PAUSE_MS, resolve));
   }

@@ -16,7 +16,7 @@ function moldau(...args: string[]): { status: number | null; out: string; err: s
   return { status, out: stdout, err: stderr };
 }
 
-describe('the commands around a Kafka folder', () => {
+describe('adopt and dump-log on a Kafka log directory', () => {
   let folder = '';
   before(() => {
     folder = mkdtempSync(join(tmpdir(), 'moldau-cli-'));
@@ -29,7 +29,7 @@ describe('the commands around a Kafka folder', () => {
   });
   after(() => rmSync(folder, { recursive: true, force: true }));
 
-  it('adopt, once; then the topic is there', () => {
+  it('adopt copies a topic and fails if it already exists', () => {
     const command = ['adopt', '--from', join(folder, 'kafka'), '--data', join(folder, 'data')];
     const first = moldau(...command);
     assert.equal(first.status, 0, first.err);
@@ -37,17 +37,17 @@ describe('the commands around a Kafka folder', () => {
     assert.match(first.out, /Start it with "moldau serve/);
     const again = moldau(...command);
     assert.equal(again.status, 1);
-    assert.match(again.err, /^moldau: The data folder .* has a topic orders already/);
+    assert.match(again.err, /^moldau: The data directory .* already has a topic orders/);
   });
 
-  it('refuse wrong arguments with 2', () => {
+  it('both exit with 2 on invalid arguments', () => {
     assert.equal(moldau('adopt').status, 2);
     assert.equal(moldau('adopt', '--from', 'x', '--link', '--copy').status, 2);
     assert.equal(moldau('dump-log').status, 2);
     assert.equal(moldau('dump-log', '--offsets-decoder', '--plain', 'x').status, 2);
   });
 
-  it('dump-log prints what can be read, and ends with 1 where something is damaged', () => {
+  it('dump-log prints readable batches and exits with 1 on corruption', () => {
     const path = join(folder, 'kafka', 'orders-0', SEGMENT);
     const whole = moldau('dump-log', '--print-data-log', path);
     assert.equal(whole.status, 0, whole.err);
@@ -68,8 +68,8 @@ describe('the commands around a Kafka folder', () => {
       join(folder, 'kafka', 'meta.properties'),
     );
     assert.equal(damaged.status, 1);
-    assert.match(damaged.out, /^damage position=\d+ .* next=null advice="All before it is whole/m);
-    assert.match(damaged.err, /damaged in 1 places/);
-    assert.match(damaged.err, /the name does not say what is in it/);
+    assert.match(damaged.out, /^corruption position=\d+ .* next=null advice="All earlier batches are intact/m);
+    assert.match(damaged.err, /1 corrupt region/);
+    assert.match(damaged.err, /unrecognized file name/);
   });
 });

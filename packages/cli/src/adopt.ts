@@ -33,31 +33,31 @@ export function addAdopt(program: Command): void {
   program
     .command('adopt')
     .description(
-      "copy the topics of a stopped Kafka node (3.x or 4.x) into a data folder: records at their offsets, groups' commits, producers' state",
+      'copy the topics of a stopped Kafka node (3.x or 4.x) into a data directory, preserving record ' + 'offsets, committed offsets and producer state',
     )
     .requiredOption(
-      '--from <folder>',
-      'a log directory of the node (an entry of its log.dirs); repeat it for further ones. Only read, and Kafka cannot start on it meanwhile',
+      '--from <dir>',
+      'an entry of the node\'s log.dirs; may be repeated. The directory is only read, and Kafka ' + 'cannot start on it during the copy',
       gather,
     )
-    .option('--data <folder>', "Moldau's data folder; made if missing", DEFAULT_DATA)
+    .option('--data <dir>', 'Moldau\'s data directory (created if missing)', DEFAULT_DATA)
     .addOption(
       new Option(
         '--link',
-        'give closed segments a second name (hard link) instead of copying them: quick, and takes no space. ' +
-          'Moldau never changes an adopted segment, it appends to new ones; but the bytes are shared, so do not let Kafka run on its folder again',
+        'hard-link closed segments instead of copying them, which is fast and uses no extra space. ' +
+          'Moldau never modifies an adopted segment, but the files are shared, so do not run Kafka on that directory again',
       ).conflicts('copy'),
     )
-    .option('--copy', 'copy every byte (the default)')
-    .option('--dry-run', 'read and check everything, write nothing')
+    .option('--copy', 'copy the segment files (default)')
+    .option('--dry-run', 'read and validate everything without writing')
     .option(
       '--topic <name>',
-      'only these topics; * stands for any text; may be repeated. The topics of groups and transactions come along',
+      'adopt only these topics (* is a wildcard); may be repeated. The internal group and ' + 'transaction topics are always included',
       gather,
     )
-    .option('--without-groups', 'leave out commits of groups and state of transactions')
-    .option('--allow-missing', 'let partitions that are in none of the folders begin empty')
-    .option('--allow-gaps', 'take topics that are not compacted although segments are missing')
+    .option('--without-groups', 'skip committed offsets and transaction state')
+    .option('--allow-missing', 'create empty partitions for those that are in none of the log directories')
+    .option('--allow-gaps', 'accept non-compacted topics that have missing segments')
     .action((options: AdoptCommandOptions) => run(options));
 }
 
@@ -114,7 +114,7 @@ function reportText(report: AdoptReport, data: string, dryRun: boolean): string 
   const groups = `${report.groups} groups with committed offsets\n`;
   const end = dryRun
     ? 'This was a dry run: nothing was written.\n'
-    : `Adopted into ${data}. Start it with "moldau serve --data ${data}", with the retention settings of Kafka's server.properties (--config): the defaults apply otherwise.\n`;
+    : `Adopted into ${data}. Start it with "moldau serve --data ${data}". Pass Kafka's ` + 'server.properties with --config to keep its retention configs; otherwise the defaults apply.\n';
   return `${table}${groups}${notices}${end}`;
 }
 

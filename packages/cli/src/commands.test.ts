@@ -6,9 +6,9 @@ import { EXIT } from './command/exit-code.ts';
 import { programFor, wholeProgram } from './command/program.ts';
 import { COMMANDS } from './commands.ts';
 
-const PAGE = readFileSync(new URL('../../../docs/command.md', import.meta.url), 'utf8');
+const PAGE = readFileSync(new URL('../../../docs/reference/cli.md', import.meta.url), 'utf8');
 
-test('every command of the table can be loaded, and says what it does', async () => {
+test('every command loads and has a summary or description', async () => {
   const program = await wholeProgram(COMMANDS);
   const all = program.commands.flatMap((command) => [command, ...command.commands]);
   assert.deepEqual(
@@ -17,7 +17,7 @@ test('every command of the table can be loaded, and says what it does', async ()
   );
 });
 
-test('the page about the command has every command and exit code', () => {
+test('the CLI reference lists every command and exit code', () => {
   for (const [name, entry] of Object.entries(COMMANDS)) {
     assert.ok(PAGE.includes(`\`${name}\``), name);
     for (const sub of isArea(entry) ? Object.keys(entry.commands) : []) {
@@ -41,7 +41,7 @@ test('the help of every command has an example', async () => {
   }
 });
 
-test('only what is asked for is loaded', async () => {
+test('loads only the requested command', async () => {
   const program = await programFor(COMMANDS, ['topics', 'list'], '0');
   const topics = program.commands.find((command) => command.name() === 'topics')!;
   const options = (name: string): number =>

@@ -18,7 +18,7 @@ export const COMMANDS: CommandTable = {
         add: async (parent) => (await import('./topics/list.ts')).addTopicsList(parent),
       },
       describe: {
-        summary: 'show partitions, replicas, offsets and settings of topics',
+        summary: 'show the partitions, replicas, offsets and configs of topics',
         add: async (parent) => (await import('./topics/describe.ts')).addTopicsDescribe(parent),
       },
       create: {
@@ -26,46 +26,46 @@ export const COMMANDS: CommandTable = {
         add: async (parent) => (await import('./topics/create.ts')).addTopicsCreate(parent),
       },
       alter: {
-        summary: "change topics' settings",
+        summary: 'change topic configs',
         add: async (parent) => (await import('./topics/alter.ts')).addTopicsAlter(parent),
       },
       delete: {
-        summary: 'delete topics with all their records',
+        summary: 'delete topics and all their records',
         aliases: ['rm'],
         add: async (parent) => (await import('./topics/delete.ts')).addTopicsDelete(parent),
       },
       'add-partitions': {
-        summary: 'give a topic more partitions',
+        summary: 'add partitions to a topic',
         add: async (parent) => (await import('./topics/add-partitions.ts')).addTopicsAddPartitions(parent),
       },
       apply: {
-        summary: 'make topics as a YAML file describes them',
+        summary: 'create or update topics to match a YAML file',
         add: async (parent) => (await import('./topics/apply.ts')).addTopicsApply(parent),
       },
       empty: {
-        summary: "delete topics' records, keep the topics",
+        summary: 'delete all records but keep the topics',
         add: async (parent) => (await import('./topics/empty.ts')).addTopicsEmpty(parent),
       },
       reassign: {
-        summary: 'move replicas to other brokers, show moves, end them',
+        summary: 'start, list or cancel partition reassignments',
         add: async (parent) => (await import('./topics/reassign.ts')).addTopicsReassign(parent),
       },
       'elect-leaders': {
-        summary: 'give partitions their preferred leader back',
+        summary: 'run a preferred leader election',
         add: async (parent) => (await import('./topics/elect-leaders.ts')).addTopicsElectLeaders(parent),
       },
     },
   },
   produce: {
-    summary: 'send records: lines, key:value, JSON, files',
+    summary: 'produce records from lines, key:value pairs, JSON or files',
     add: async (parent) => (await import('./produce/produce.ts')).addProduce(parent),
   },
   consume: {
-    summary: 'read records, once or as they come',
+    summary: 'consume records, up to the end or continuously',
     add: async (parent) => (await import('./consume/consume.ts')).addConsume(parent),
   },
   groups: {
-    summary: 'list groups, watch their lag, move their offsets',
+    summary: 'list groups, watch their lag, reset their offsets',
     aliases: ['group'],
     commands: {
       list: {
@@ -74,49 +74,49 @@ export const COMMANDS: CommandTable = {
         add: async (parent) => (await import('./groups/list.ts')).addGroupsList(parent),
       },
       describe: {
-        summary: 'show state and members of groups',
+        summary: 'show the state and members of groups',
         add: async (parent) => (await import('./groups/describe.ts')).addGroupsDescribe(parent),
       },
       lag: {
-        summary: 'show how far groups are behind; --watch goes on',
+        summary: 'show consumer lag; --watch keeps refreshing',
         add: async (parent) => (await import('./groups/lag.ts')).addGroupsLag(parent),
       },
       seek: {
-        summary: "move a group's committed offsets",
+        summary: 'reset a group\'s committed offsets',
         add: async (parent) => (await import('./groups/seek.ts')).addGroupsSeek(parent),
       },
       delete: {
-        summary: 'delete groups with their committed offsets',
+        summary: 'delete groups and their committed offsets',
         aliases: ['rm'],
         add: async (parent) => (await import('./groups/delete.ts')).addGroupsDelete(parent),
       },
       export: {
-        summary: "write a group's committed offsets as CSV for seek --to file",
+        summary: 'export a group\'s committed offsets as CSV, for "seek --to file"',
         add: async (parent) => (await import('./groups/export.ts')).addGroupsExport(parent),
       },
     },
   },
   configs: {
-    summary: 'show and change settings of topics, brokers, groups, client metrics',
+    summary: 'show and change the configs of topics, brokers, groups and client metrics',
     aliases: ['config'],
     commands: {
       get: {
-        summary: 'show settings',
+        summary: 'show configs',
         aliases: ['describe'],
         add: async (parent) => (await import('./configs/get.ts')).addConfigsGet(parent),
       },
       set: {
-        summary: 'change settings',
+        summary: 'change configs',
         add: async (parent) => (await import('./configs/set.ts')).addConfigsSet(parent),
       },
       unset: {
-        summary: 'give settings their defaults back',
+        summary: 'reset configs to their defaults',
         add: async (parent) => (await import('./configs/unset.ts')).addConfigsUnset(parent),
       },
     },
   },
   brokers: {
-    summary: 'show brokers and what lies on their disks',
+    summary: 'show brokers and their disk usage',
     aliases: ['broker'],
     commands: {
       list: {
@@ -129,28 +129,28 @@ export const COMMANDS: CommandTable = {
         add: async (parent) => (await import('./brokers/describe.ts')).addBrokersDescribe(parent),
       },
       'log-dirs': {
-        summary: 'show how much every topic takes on the disks',
+        summary: 'show disk usage per topic',
         add: async (parent) => (await import('./brokers/log-dirs.ts')).addBrokersLogDirs(parent),
       },
       quorum: {
-        summary: "show who keeps the cluster's metadata, and how far they are",
+        summary: 'show the metadata quorum and the lag of its members',
         add: async (parent) => (await import('./brokers/quorum.ts')).addBrokersQuorum(parent),
       },
     },
   },
   cluster: {
-    summary: 'show the cluster that several processes make over PostgreSQL and an object store',
+    summary: 'inspect and repair a cluster (PostgreSQL and object storage)',
     commands: {
       status: {
-        summary: 'processes, leases, leaders, rows, objects, cost',
+        summary: 'show processes, leases, leaders, storage usage and cost',
         add: async (parent) => (await import('./cluster/status.ts')).addClusterStatus(parent),
       },
       decommission: {
-        summary: 'remove a stopped broker for good',
+        summary: 'permanently remove a stopped broker',
         add: async (parent) => (await import('./cluster/decommission.ts')).addClusterDecommission(parent),
       },
       repair: {
-        summary: 'put a partition with lost objects back into service',
+        summary: 'bring a partition with lost objects back online',
         add: async (parent) => (await import('./cluster/repair.ts')).addClusterRepair(parent),
       },
       verify: {
@@ -164,18 +164,18 @@ export const COMMANDS: CommandTable = {
     },
   },
   connect: {
-    summary: 'bring topics into search engines, files and more',
+    summary: 'run and manage connectors for search engines, files and more',
     commands: {
       run: {
-        summary: 'run the connectors of a file in this process',
+        summary: 'run the connectors defined in a file, in this process',
         add: async (parent) => (await import('./connect/run.ts')).addConnectRun(parent),
       },
       serve: {
-        summary: "run a worker with Kafka Connect's REST interface",
+        summary: 'run a worker that serves the Kafka Connect REST API',
         add: async (parent) => (await import('./connect/serve.ts')).addConnectServe(parent),
       },
       apply: {
-        summary: 'give the connectors of a file to a running worker',
+        summary: 'submit the connectors defined in a file to a running worker',
         add: async (parent) => (await import('./connect/apply.ts')).addConnectApply(parent),
       },
       status: {
@@ -188,7 +188,7 @@ export const COMMANDS: CommandTable = {
         add: async (parent) => (await import('./connect/turn.ts')).addConnectTurn(parent, 'pause'),
       },
       resume: {
-        summary: 'let paused or stopped connectors go on',
+        summary: 'resume paused or stopped connectors',
         add: async (parent) => (await import('./connect/turn.ts')).addConnectTurn(parent, 'resume'),
       },
       stop: {
@@ -196,7 +196,7 @@ export const COMMANDS: CommandTable = {
         add: async (parent) => (await import('./connect/turn.ts')).addConnectTurn(parent, 'stop'),
       },
       restart: {
-        summary: 'restart connectors with their tasks',
+        summary: 'restart connectors and their tasks',
         add: async (parent) => (await import('./connect/turn.ts')).addConnectTurn(parent, 'restart'),
       },
       delete: {
@@ -219,7 +219,7 @@ export const COMMANDS: CommandTable = {
         add: async (parent) => (await import('./transactions/describe.ts')).addTransactionsDescribe(parent),
       },
       abort: {
-        summary: 'abort a transaction that is open or hangs',
+        summary: 'abort an open or hanging transaction',
         add: async (parent) => (await import('./transactions/abort.ts')).addTransactionsAbort(parent),
       },
     },
@@ -234,32 +234,31 @@ export const COMMANDS: CommandTable = {
         add: async (parent) => (await import('./quotas/list.ts')).addQuotasList(parent),
       },
       set: {
-        summary: 'set or remove quotas of users, client ids, addresses',
+        summary: 'set or remove quotas for users, client ids and IP addresses',
         add: async (parent) => (await import('./quotas/set.ts')).addQuotasSet(parent),
       },
     },
   },
-  rules: {
-    summary: 'say who may do what: list, add, remove and explain access rules',
-    aliases: ['rule', 'acls', 'acl'],
+  acls: { summary: 'list, add, remove and explain ACLs',
+    aliases: ['acl', 'rules', 'rule'],
     commands: {
       list: {
-        summary: 'list access rules',
+        summary: 'list ACLs',
         aliases: ['ls'],
         add: async (parent) => (await import('./rules/list.ts')).addRulesList(parent),
       },
       add: {
-        summary: 'add access rules',
+        summary: 'add ACLs',
         aliases: ['create'],
         add: async (parent) => (await import('./rules/add.ts')).addRulesAdd(parent),
       },
       remove: {
-        summary: 'remove access rules',
+        summary: 'remove ACLs',
         aliases: ['rm', 'delete'],
         add: async (parent) => (await import('./rules/remove.ts')).addRulesRemove(parent),
       },
       explain: {
-        summary: 'show who may do what, and which rule decides it',
+        summary: 'show what a principal is allowed to do, and which ACL decides it',
         aliases: ['why'],
         add: async (parent) => (await import('./rules/explain.ts')).addRulesExplain(parent),
       },
@@ -270,12 +269,12 @@ export const COMMANDS: CommandTable = {
     aliases: ['user'],
     commands: {
       list: {
-        summary: 'list users that log in with SCRAM',
+        summary: 'list SCRAM users',
         aliases: ['ls'],
         add: async (parent) => (await import('./users/list.ts')).addUsersList(parent),
       },
       set: {
-        summary: 'add a user, or change the password',
+        summary: 'add a user or change its password',
         aliases: ['add', 'create', 'change'],
         add: async (parent) => (await import('./users/set.ts')).addUsersSet(parent),
       },
@@ -287,7 +286,7 @@ export const COMMANDS: CommandTable = {
     },
   },
   tokens: {
-    summary: 'make, list, renew and end delegation tokens',
+    summary: 'create, list, renew and expire delegation tokens',
     aliases: ['token'],
     commands: {
       list: {
@@ -296,7 +295,7 @@ export const COMMANDS: CommandTable = {
         add: async (parent) => (await import('./tokens/tokens.ts')).addTokensList(parent),
       },
       create: {
-        summary: 'make a delegation token',
+        summary: 'create a delegation token',
         aliases: ['add'],
         add: async (parent) => (await import('./tokens/tokens.ts')).addTokensCreate(parent),
       },
@@ -304,64 +303,63 @@ export const COMMANDS: CommandTable = {
         summary: 'renew a delegation token',
         add: async (parent) => (await import('./tokens/tokens.ts')).addTokensRenew(parent),
       },
-      end: {
-        summary: 'end a delegation token',
-        aliases: ['expire', 'rm', 'delete'],
+      expire: { summary: 'expire a delegation token',
+        aliases: ['rm', 'delete', 'end'],
         add: async (parent) => (await import('./tokens/tokens.ts')).addTokensEnd(parent),
       },
     },
   },
   certificates: {
-    summary: 'show and renew the certificates of a broker that was started with --secure',
+    summary: 'show and renew the certificates of a broker started with --secure',
     aliases: ['certificate', 'certs'],
     commands: {
       show: {
-        summary: 'show the authority and the certificate of the broker',
+        summary: 'show the CA certificate and the broker certificate',
         aliases: ['list', 'ls'],
         add: async (parent) => (await import('./certificates/certificates.ts')).addCertificatesShow(parent),
       },
       renew: {
-        summary: 'give the broker a new certificate, or one for another host name',
+        summary: 'issue a new broker certificate, optionally for more host names',
         add: async (parent) => (await import('./certificates/certificates.ts')).addCertificatesRenew(parent),
       },
       client: {
-        summary: 'issue a certificate by which a client is known',
+        summary: 'issue a client certificate',
         add: async (parent) => (await import('./certificates/certificates.ts')).addCertificatesClient(parent),
       },
     },
   },
   doctor: {
     summary:
-      'check the way to every broker: address, DNS, TLS, log-in, clock, versions; or the files of a stopped one',
+      'diagnose broker connections (address, DNS, TLS, authentication, clock, versions) or a stopped ' + 'broker\'s files',
     add: async (parent) => (await import('./doctor/doctor.ts')).addDoctor(parent),
   },
   trace: {
-    summary: 'show what passes between a client and a broker',
+    summary: 'show the requests and responses between a client and a broker',
     add: async (parent) => (await import('./trace/trace.ts')).addTrace(parent),
   },
   bench: {
-    summary: "measure a cluster with the figures of Kafka's own tools",
+    summary: 'benchmark a cluster, with the same metrics as Kafka\'s perf-test tools',
     commands: {
       produce: {
-        summary: 'records and MB per second, latency of acknowledgements',
+        summary: 'measure produce throughput and acknowledgement latency',
         add: async (parent) => (await import('./bench/produce.ts')).addBenchProduce(parent),
       },
       consume: {
-        summary: 'records and MB per second of reading',
+        summary: 'measure consume throughput',
         add: async (parent) => (await import('./bench/consume.ts')).addBenchConsume(parent),
       },
       e2e: {
-        summary: 'time from sending a record to having it',
+        summary: 'measure end-to-end latency',
         add: async (parent) => (await import('./bench/e2e.ts')).addBenchE2e(parent),
       },
     },
   },
   profile: {
-    summary: 'remember how to connect to clusters',
+    summary: 'manage saved connection profiles',
     aliases: ['profiles'],
     commands: {
       add: {
-        summary: 'add a profile, or replace it',
+        summary: 'add or replace a profile',
         add: async (parent) => (await import('./profile/add.ts')).addProfileAdd(parent),
       },
       list: {
@@ -374,30 +372,30 @@ export const COMMANDS: CommandTable = {
         add: async (parent) => (await import('./profile/show.ts')).addProfileShow(parent),
       },
       use: {
-        summary: 'take this profile where none is named',
+        summary: 'set the default profile',
         add: async (parent) => (await import('./profile/use.ts')).addProfileUse(parent),
       },
       remove: {
-        summary: 'forget a profile',
+        summary: 'remove a profile',
         aliases: ['rm'],
         add: async (parent) => (await import('./profile/remove.ts')).addProfileRemove(parent),
       },
     },
   },
   adopt: {
-    summary: 'copy the topics of a stopped Kafka node into a data folder',
+    summary: 'copy the topics of a stopped Kafka node into a data directory',
     add: async (parent) => (await import('./adopt.ts')).addAdopt(parent),
   },
   migrate: {
-    summary: 'bring everything from a data folder into a cluster, or back',
+    summary: 'copy all data from a data directory to a cluster, or the reverse',
     add: async (parent) => (await import('./migrate.ts')).addMigrate(parent),
   },
   'dump-log': {
-    summary: 'print files of a log, and where they are damaged',
+    summary: 'print the contents of log files and report corruption',
     add: async (parent) => (await import('./dump-log.ts')).addDumpLog(parent),
   },
   completion: {
-    summary: 'print a script that completes commands in bash, zsh or fish',
+    summary: 'print a shell completion script for bash, zsh or fish',
     add: async (parent) => (await import('./completion/completion.ts')).addCompletion(parent),
   },
 };

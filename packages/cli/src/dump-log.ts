@@ -26,29 +26,29 @@ export function addDumpLog(program: Command): void {
   const others = ['transactionLogDecoder', 'clusterMetadataDecoder', 'shareGroupStateDecoder', 'plain'];
   program
     .command('dump-log')
-    .description(`print files of a log, of Kafka or of Moldau, and where they are damaged: ${DUMPED_NAMES}`)
-    .argument('<files...>', 'files, each named as a broker names it')
-    .option('--print-data-log', 'print the records too, not only the headers of batches')
-    .option('--json', 'one JSON object a line')
+    .description(`print Kafka or Moldau log files and report corruption: ${DUMPED_NAMES}`)
+    .argument('<files...>', 'files to print; they must keep the names that the broker gave them')
+    .option('--print-data-log', 'print records as well as batch headers')
+    .option('--json', 'print one JSON object per line')
     .addOption(
-      new Option('--offsets-decoder', 'the records are those of __consumer_offsets').conflicts(others),
+      new Option('--offsets-decoder', 'decode records as __consumer_offsets').conflicts(others),
     )
     .addOption(
-      new Option('--transaction-log-decoder', 'the records are those of __transaction_state').conflicts(
+      new Option('--transaction-log-decoder', 'decode records as __transaction_state').conflicts(
         others.slice(1),
       ),
     )
     .addOption(
-      new Option('--cluster-metadata-decoder', 'the records are those of __cluster_metadata').conflicts(
+      new Option('--cluster-metadata-decoder', 'decode records as __cluster_metadata').conflicts(
         others.slice(2),
       ),
     )
     .addOption(
-      new Option('--share-group-state-decoder', 'the records are those of __share_group_state').conflicts(
+      new Option('--share-group-state-decoder', 'decode records as __share_group_state').conflicts(
         others.slice(3),
       ),
     )
-    .option('--plain', "show keys and values as they are, also where the folder's name tells what they mean")
+    .option('--plain', 'print raw keys and values, even if the directory name identifies an internal topic')
     .action((files: string[], options: DumpLogOptions) => run(files, options));
 }
 
@@ -70,11 +70,11 @@ async function run(files: readonly string[], options: DumpLogOptions): Promise<v
       await output.flush();
       if (found === undefined) {
         process.stderr.write(
-          `moldau: ${file}: the name does not say what is in it. Known are ${DUMPED_NAMES}.\n`,
+          `moldau: ${file}: unrecognized file name. Supported files: ${DUMPED_NAMES}.\n`,
         );
       } else if (found > 0) {
         process.stderr.write(
-          `moldau: ${file}: damaged in ${found} places, see the lines that begin with damage.\n`,
+          `moldau: ${file}: ${found} corrupt region(s); see the lines that start with "corruption".\n`,
         );
       }
       damages += found ?? 1;

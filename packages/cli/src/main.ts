@@ -8,7 +8,7 @@ const NODE_NEEDED = 24;
 
 if (Number.parseInt(process.versions.node, 10) < NODE_NEEDED) {
   process.stderr.write(
-    `moldau: Node.js ${NODE_NEEDED} or newer is needed; this is ${process.versions.node} (${process.execPath}).\n`,
+    `moldau: Node.js ${NODE_NEEDED} or newer is required, but ${process.execPath} is version ` + `${process.versions.node}.\n`,
   );
   process.exit(2);
 }

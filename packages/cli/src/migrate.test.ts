@@ -8,12 +8,12 @@ import test from 'node:test';
 
 const MAIN = new URL('main.ts', import.meta.url).pathname;
 
-test('a mistyped address is no folder, and is not repeated', (t) => {
+test('rejects a mistyped URL without creating a directory or printing the password', (t) => {
   const cwd = mkdtempSync(join(tmpdir(), 'moldau-migrate-'));
   t.after(() => rmSync(cwd, { recursive: true, force: true }));
   const command = [MAIN, 'migrate', '--from', 'data', '--to', 'postgre://me:secret@db/data'];
   const { status, stderr } = spawnSync(process.execPath, command, { cwd, encoding: 'utf8' });
-  assert.match(stderr, /neither a folder nor a PostgreSQL/);
+  assert.match(stderr, /neither a directory nor a PostgreSQL/);
   assert.doesNotMatch(stderr, /secret/);
   assert.deepEqual([status, readdirSync(cwd)], [2, []]);
 });

@@ -28,20 +28,20 @@ interface MigrateCommandOptions {
 export function addMigrate(program: Command): void {
   localCommand(program, 'migrate')
     .description(
-      "Bring everything from a data folder into a cluster, or back: topics with their ids, records at their offsets, groups' commits, settings, access rules, quotas, users. " +
-        'No broker may run with either. Interrupted, it goes on where it was when it is called again.',
+      "Copy everything from a data directory to a cluster, or the reverse: topics and their ids, records and their offsets, committed offsets, configs, ACLs, quotas and users. " +
+        'No broker may be running on either side. If interrupted, run the command again to resume.',
     )
     .requiredOption(
-      '--from <place>',
-      'a data folder, or the PostgreSQL of a cluster: postgres://user@host/database',
+      '--from <location>',
+      'source: a data directory or a cluster\'s PostgreSQL URL (postgres://user@host/database)',
     )
-    .requiredOption('--to <place>', 'likewise; no broker has started with it yet')
+    .requiredOption('--to <location>', 'destination, in the same form; no broker may have started on it yet')
     .addOption(
-      new Option('--bucket <url>', 'where the records of the cluster lie, s3://name or s3://name/prefix').env(
+      new Option('--bucket <url>', 'the cluster\'s bucket, s3://name or s3://name/prefix').env(
         'MOLDAU_BUCKET',
       ),
     )
-    .option('--s3-endpoint <url>', "an S3-compatible store that is not Amazon's")
+    .option('--s3-endpoint <url>', 'the endpoint of an S3-compatible object store')
     .action(
       runs<MigrateCommandOptions>(async ({ output, terminal }, options) => {
         const [from, to] = [await placeOf(options.from, options), await placeOf(options.to, options)];
@@ -67,15 +67,15 @@ async function placeOf(
   };
   if (POSTGRES.test(place)) {
     if (bucket === undefined)
-      throw usageFailure('A cluster has its records in a bucket.', 'Name it, for example --bucket s3://name');
+      throw usageFailure('A cluster requires a bucket.', 'Specify it, for example --bucket s3://name');
     const { openClusterPlace } = await import('@moldau/broker/migrate/cluster-place.ts');
     return () => openClusterPlace({ ...common, postgres: place, bucket, endpoint: s3Endpoint });
   }
   // Otherwise the URL would become a directory name, password included.
   if (ANY_URL.test(place))
     throw usageFailure(
-      'One of the places is an address, but neither a folder nor a PostgreSQL.',
-      'That of a cluster is like postgres://user@host/database.',
+      '--from or --to is a URL, but neither a directory nor a PostgreSQL URL.',
+      'A cluster is specified as postgres://user@host/database.',
     );
   const { embeddedStorage } = await import('@moldau/broker/embedded-storage.ts');
   const { brokerSettingsFrom } = await import('@moldau/broker/settings/broker-settings.ts');
@@ -125,8 +125,8 @@ function shown(report: MigrateReport, { to }: MigrateCommandOptions): View {
           bytesText(partitions.reduce((sum, each) => sum + each.bytes, 0)),
         ]),
       },
-      `${countOf(report.groups, 'group')} with committed offsets. All ${countOf(report.partitions.length, 'partition')} were read again on both sides and have the same ` +
-        `SHA-256 (-o json shows it). Brokers can start with ${POSTGRES.test(to) ? 'the cluster' : to} now; the source is as it was.`,
+      `${countOf(report.groups, 'group')} with committed offsets. All ${countOf(report.partitions.length, 'partition')} were verified on both sides and have the same ` +
+        `SHA-256 (shown by -o json). You can now start brokers on ${POSTGRES.test(to) ? 'the cluster' : to}. The source is unchanged.`,
     ],
   };
 }

@@ -24,35 +24,35 @@ export function addPlaceOptions(command: Command): void {
   command
     .option(
       '--advertise <host:port>',
-      'how clients and other brokers reach it, if not where it listens',
+      'the address that clients and other brokers connect to, if it differs from --listen',
       parseAddress,
     )
-    .option('--rack <name>', 'the rack or zone that this machine is in')
+    .option('--rack <name>', 'the rack or availability zone of this machine')
     .addOption(
       new Option(
         '--cluster <url>',
-        'one of several processes that share their data: the PostgreSQL that decides, postgres://user@host/database',
+        'run in cluster mode, coordinated through this PostgreSQL database (postgres://user@host/database)',
       ).env('MOLDAU_CLUSTER'),
     )
     .addOption(
       new Option(
         '--bucket <url>',
-        'with --cluster: where the records lie, s3://name or s3://name/prefix',
+        'cluster mode: the bucket that stores the records, s3://name or s3://name/prefix',
       ).env('MOLDAU_BUCKET'),
     )
-    .option('--s3-endpoint <url>', "with --cluster: an S3-compatible store that is not Amazon's")
+    .option('--s3-endpoint <url>', 'cluster mode: the endpoint of an S3-compatible object store')
     .option(
       '--lease <duration>',
-      'with --cluster: how long a process that is not heard of keeps what it leads',
+      'cluster mode: how long a broker may be unresponsive before its partitions fail over',
       parseLease,
       parseLease(DEFAULT_LEASE),
     )
-    .option('--read-only', 'with --cluster: serve a restored copy of the database; never changes the bucket');
+    .option('--read-only', 'cluster mode: serve a restored copy of the database without modifying the bucket');
 }
 
 function parseLease(text: string): number {
   const lease = parseDuration(text);
-  if (lease < SHORTEST_LEASE_MS) throw new InvalidArgumentError('It is at least a second.');
+  if (lease < SHORTEST_LEASE_MS) throw new InvalidArgumentError('The lease must be at least 1 second.');
   return lease;
 }
 
@@ -74,10 +74,10 @@ export async function openStorageOf(options: PlaceOptions): Promise<OpenStorage 
   if (cluster === undefined) {
     if (readOnly === true) throw new Error('--read-only requires --cluster');
     if (bucket === undefined && s3Endpoint === undefined) return undefined;
-    throw new Error('--bucket and --s3-endpoint belong to --cluster, which is missing');
+    throw new Error('--bucket and --s3-endpoint require --cluster');
   }
   if (bucket === undefined)
-    throw new Error('--cluster needs a --bucket for the records, for example --bucket s3://name');
+    throw new Error('--cluster requires --bucket, for example --bucket s3://name');
   const { clusterStorage } = await import('@moldau/broker/cluster-storage.ts');
   return clusterStorage({
     postgres: cluster,

@@ -10,21 +10,21 @@ import test from 'node:test';
 
 const MAIN = new URL('main.ts', import.meta.url).pathname;
 
-test('a start goes on trying while PostgreSQL is away, with nothing but a timer in between', async () => {
+test('keeps retrying at startup while PostgreSQL is unavailable', async () => {
   const server = createServer((socket) => socket.destroy()).listen(0, '127.0.0.1');
   await once(server, 'listening');
   const url = `postgres://me@127.0.0.1:${(server.address() as AddressInfo).port}/data`;
   const data = mkdtempSync(join(tmpdir(), 'moldau-serve-'));
   const flags = ['--cluster', url, '--bucket', 's3://records', '--data', data];
   const child = spawn(process.execPath, [MAIN, 'serve', ...flags], { stdio: 'ignore' });
-  const ended = once(child, 'exit').then(([code]) => `ended with ${String(code)}`);
+  const ended = once(child, 'exit').then(([code]) => `exited with ${String(code)}`);
   const triedAgain = new Promise<string>((resolve) => {
-    server.once('connection', () => server.once('connection', () => resolve('tried again')));
+    server.once('connection', () => server.once('connection', () => resolve('retried')));
   });
   const outcome = await Promise.race([ended, triedAgain]);
   child.kill('SIGKILL');
   await ended;
   server.close();
   rmSync(data, { recursive: true, force: true });
-  assert.equal(outcome, 'tried again');
+  assert.equal(outcome, 'retried');
 });

@@ -51,30 +51,30 @@ interface ServeOptions extends PlaceOptions {
 export function addServe(program: Command): void {
   const command = program
     .command('serve')
-    .description('run the broker in the foreground; prints "READY host:port" once every broker answers')
+    .description('run the broker in the foreground; prints "READY host:port" once all brokers accept requests')
     .option(
       '--listen <host:port>',
-      'where to listen; further brokers take the next ports (port 0: any free ones) (default: listeners, or 127.0.0.1:9092)',
+      'listen address; additional brokers use the following ports, and port 0 picks free ports ' + '(default: the listeners config, or 127.0.0.1:9092)',
       parseAddress,
     )
-    .option('--data <folder>', 'where the data lies; made if missing (default: log.dirs, or ./data)')
-    .option('--brokers <n>', 'how many brokers to run in this process', parseBrokers, 1)
+    .option('--data <dir>', 'data directory, created if missing (default: log.dirs, or ./data)')
+    .option('--brokers <n>', 'number of brokers to run in this process', parseBrokers, 1)
     .option(
       '--secure',
-      'with TLS, log-ins and rules: makes certificates and an administrator, and says how to connect',
+      'enable TLS, SASL authentication and ACLs; creates certificates and an admin user, and prints ' + 'how to connect',
     )
-    .option('--config <file>', "settings as in Kafka's server.properties")
-    .option('--set <key=value>', 'one setting, over those of the file; may be repeated', gather)
+    .option('--config <file>', 'a config file in the format of Kafka\'s server.properties')
+    .option('--set <key=value>', 'set one config, overriding the file; may be repeated', gather)
     .addOption(
       new Option(
         '--durability <mode>',
-        'fsync: acknowledged means on disk; os: acknowledged means in the page cache, as Kafka does',
+        'fsync: acknowledge after data is on disk; os: acknowledge once it is in the page cache, as Kafka does',
       )
         .choices(['fsync', 'os'])
         .default('fsync'),
     )
     .addOption(
-      new Option('--log-level <level>', 'how much to log on stderr').choices([...LOG_LEVELS]).default('info'),
+      new Option('--log-level <level>', 'minimum level of the log on stderr').choices([...LOG_LEVELS]).default('info'),
     )
     .action((options: ServeOptions) => serve(options));
   addPlaceOptions(command);
@@ -83,7 +83,7 @@ export function addServe(program: Command): void {
 function parseBrokers(text: string): number {
   const count = Number(text);
   if (!Number.isInteger(count) || count < 1 || count > MAX_BROKERS)
-    throw new InvalidArgumentError(`it is a number from 1 to ${MAX_BROKERS}`);
+    throw new InvalidArgumentError(`It must be an integer from 1 to ${MAX_BROKERS}.`);
   return count;
 }
 
@@ -127,13 +127,13 @@ async function serve(options: ServeOptions): Promise<void> {
       settings,
       logger,
       onFatal: (reason) => {
-        logger.fatal({ err: reason }, 'the broker stops: what it cannot store it must not acknowledge');
+        logger.fatal({ event: 'broker.fatal_error', err: reason }, 'broker cannot store data durably, exiting');
         process.exit(1);
       },
     });
     if (secured) await secured.started(running);
   } catch (error) {
-    logger.debug({ err: error }, 'start failed');
+    logger.debug({ event: 'broker.startup_failed', err: error }, 'broker startup failed');
     process.stderr.write(`moldau: the broker could not start: ${reasonOf(error as NodeJS.ErrnoException)}\n`);
     process.exit(1);
   }
@@ -171,7 +171,7 @@ function readSettings(
   try {
     if (options.config !== undefined) file = readFileSync(options.config, 'utf8');
   } catch (error) {
-    process.stderr.write(`moldau: the settings file cannot be read: ${(error as Error).message}\n`);
+    process.stderr.write(`moldau: cannot read the config file: ${(error as Error).message}\n`);
     return undefined;
   }
   const { settings, problems, warnings } = brokerSettingsFrom(
@@ -204,7 +204,7 @@ function placeOf(options: ServeOptions, settings: BrokerSettings): Place {
 
 function reasonOf(error: NodeJS.ErrnoException): string {
   if (error.code === 'EADDRINUSE')
-    return `${error.message}. Another program listens there: stop it, or choose another port with --listen.`;
+    return `${error.message}. Another process is using this port. Stop it, or choose another port with --listen.`;
   return error.message;
 }
 
@@ -214,13 +214,13 @@ function announce(running: RunningBrokers, options: ServeOptions, place: Place, 
     .map(({ host, port }) => (host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`))
     .join(',');
   logger.info(
-    {
+    { event: 'broker.ready',
       bootstrapServers: addresses,
       data: place.data,
       durability: options.durability,
       readyMs: Math.round(performance.now()),
     },
-    'ready: connect any Kafka client to bootstrapServers',
+    'broker ready, connect any Kafka client to bootstrapServers',
   );
   // The parent may close stdout after reading the line. The broker must keep running.
   process.stdout.on('error', () => {});
@@ -248,16 +248,16 @@ function stopOnSignal(running: RunningBrokers, logger: Logger): void {
     if (stopping) return;
     stopping = true;
     setTimeout(() => {
-      logger.error('the stop took too long and was given up; nothing that was acknowledged is lost');
+      logger.error({ event: 'broker.shutdown_timed_out' }, 'shutdown timed out, no acknowledged data is lost');
       process.exit(1);
     }, STOP_LIMIT_MS).unref();
     running.stop().then(
       () => {
-        logger.info({ signal }, 'stopped');
+        logger.info({ event: 'broker.stopped', signal }, 'stopped');
         process.exit(0);
       },
       (error: unknown) => {
-        logger.error({ err: error }, 'the stop failed; nothing that was acknowledged is lost');
+        logger.error({ event: 'broker.shutdown_failed', err: error }, 'shutdown failed, no acknowledged data is lost');
         process.exit(1);
       },
     );

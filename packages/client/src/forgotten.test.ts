@@ -22,8 +22,8 @@ async function collectLater(world: World): Promise<void> {
   collect();
 }
 
-void describe('a client that is closed', () => {
-  story('commits what a forgotten consumer has read', async ({ world, client, partition, commits }) => {
+void describe('closing the client', () => {
+  story('commits the offsets of an unreferenced consumer', async ({ world, client, partition, commits }) => {
     partition.write('a', 'b');
     const kafka = new Kafka(client);
     const readFirst = async (): Promise<void> => {
@@ -40,7 +40,7 @@ void describe('a client that is closed', () => {
     assert.deepEqual(commits, [1]);
   });
 
-  story('aborts the transaction of a forgotten producer', async ({ world, client, cluster }) => {
+  story('aborts the transaction of an unreferenced producer', async ({ world, client, cluster }) => {
     const ends: boolean[] = [];
     cluster.features = { 'transaction.version': 2 };
     cluster

@@ -305,7 +305,7 @@ for (const [name, release] of [
       );
     };
 
-    story('takes what is sent, once, and in transactions', async ({ cluster, kafka, partition }) => {
+    story('produces idempotent and transactional records without duplicates', async ({ cluster, kafka, partition }) => {
       const producer = kafka.producer();
       let losses = 1;
       await producer.send('t', { value: 'a', headers: { h: 'x' } });
@@ -319,7 +319,7 @@ for (const [name, release] of [
       assert.ok(cluster.asked('EndTxn').length === 1 && cluster.asked('AddPartitionsToTxn').length === 1);
     });
 
-    story('takes transactions after one that failed', async ({ cluster, kafka, partition }) => {
+    story('commits a transaction after an aborted one', async ({ cluster, kafka, partition }) => {
       const producer = kafka.producer({ transactionalId: 'x' });
       const stop = new AbortController();
       const stopped = producer.transaction(
@@ -340,7 +340,7 @@ for (const [name, release] of [
       assert.equal(second === -1, release[22]! < NEXT_EPOCH);
     });
 
-    story('has its groups read', async ({ cluster, kafka, partition, commits }) => {
+    story('consumes in a group and resumes from the committed offset', async ({ cluster, kafka, partition, commits }) => {
       partition.write('a', 'b', 'c');
       for (const seen of ['a b', 'b c']) {
         const consumer = kafka.consumer({ group: 'g', topics: ['t'], from: 'earliest' });
@@ -360,7 +360,7 @@ for (const [name, release] of [
           assert.equal(isZeroUuid(topicId) && topic === 't', release[1]! < FETCH_BY_ID);
     });
 
-    story('is administered', async ({ cluster, kafka, configs }) => {
+    story('creates topics, describes the cluster and alters configs', async ({ cluster, kafka, configs }) => {
       await kafka.admin.topics.create({ topic: 'new', partitions: 1, replicationFactor: 1 });
       configs.set('num.partitions', '4').set('default.replication.factor', '1');
       const made = await kafka.admin.topics.create('with-defaults');
@@ -398,7 +398,7 @@ for (const [name, release] of [
       );
     });
 
-    story('lets members be removed', async ({ cluster, kafka }) => {
+    story('removes group members', async ({ cluster, kafka }) => {
       const removed = await kafka.admin.groups.removeMembers('g', [{ memberId: 'm1' }, { memberId: 'm2' }]);
       assert.equal(removed.errors.length, 0);
       const requests = cluster.asked('LeaveGroup').map(({ message }) => message as LeaveGroupRequest);
@@ -412,7 +412,7 @@ for (const [name, release] of [
       assert.equal(refused?.code, 'UNSUPPORTED_VERSION');
     });
 
-    story('says which Kafka has what it has not', async ({ kafka }) => {
+    story('names the required Kafka version for an unsupported feature', async ({ kafka }) => {
       if (release[50] === undefined)
         await assert.rejects(kafka.admin.users.list(), {
           code: 'UNSUPPORTED_BY_BROKER',
@@ -428,7 +428,7 @@ for (const [name, release] of [
       }
     });
 
-    story('has no share groups, and the client says so', async ({ kafka }) => {
+    story('rejects share consumers with UNSUPPORTED_BY_BROKER', async ({ kafka }) => {
       const consumer = kafka.shareConsumer({ group: 's', topics: ['t'] });
       await assert.rejects(
         async () => {

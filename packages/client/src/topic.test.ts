@@ -28,7 +28,7 @@ const orders = topic('orders', { key: string(), value: json<Order>() });
 const prices = topic('prices', { key: int(), value: json<number>(), tombstones: true });
 const raw = topic('raw');
 
-test('names and types of a topic', () => {
+test('infers the name, key type and value type of a topic', () => {
   same<typeof orders.name, 'orders'>();
   same<Carried<typeof orders.key>, string>();
   same<Carried<typeof orders.value>, Order>();
@@ -37,7 +37,7 @@ test('names and types of a topic', () => {
   assert.equal(orders.value.name, 'json');
 });
 
-test('records of several topics are a union that the topic tells apart', () => {
+test('types records of several topics as a union discriminated by topic', () => {
   type Read = RecordOf<typeof orders | typeof prices>;
   const total = (record: Read): number | null => {
     if (record.topic === 'orders') {
@@ -50,7 +50,7 @@ test('records of several topics are a union that the topic tells apart', () => {
   assert.equal(total({ topic: 'prices', key: 1, value: null } as Read), null);
 });
 
-test('so are batches and streams of partitions', () => {
+test('discriminates batches and partition streams by topic', () => {
   type Read = RecordOf<typeof orders | typeof prices>;
   const first = (from: RecordBatch<Read>): number | null =>
     from.topic === 'orders' ? from.records[0]!.value.total : from.records[0]!.value;
@@ -61,7 +61,7 @@ test('so are batches and streams of partitions', () => {
   assert.equal(typeof read, 'function');
 });
 
-test('tombstones are in the type only where asked for', () => {
+test('allows null values only with tombstones: true', () => {
   same<RecordOf<typeof prices>['value'], number | null>();
   same<RecordOf<typeof orders>['value'], Order>();
   const tombstone: RecordFor<typeof prices> = { key: 1, value: null };
@@ -73,7 +73,7 @@ test('tombstones are in the type only where asked for', () => {
   assert.throws(() => orders.value.deserialize(null), /tombstones: true/);
 });
 
-test('a key may be left out only where it may be null', () => {
+test('makes the key optional only if it is nullable', () => {
   const withoutKey: RecordFor<typeof raw> = { value: null };
   const maybe = topic('maybe', { key: nullable(string()), value: string() });
   const alsoWithout: RecordFor<typeof maybe> = { value: 'x' };
@@ -82,7 +82,7 @@ test('a key may be left out only where it may be null', () => {
   assert.deepEqual([withoutKey.key, alsoWithout.key, refused.key], [undefined, undefined, undefined]);
 });
 
-test('a schema gives the type', () => {
+test('infers the value type from a schema or custom serde', () => {
   type Schema = StandardSchema<{ at: string }, { at: Date }>;
   const schema = {
     '~standard': { version: 1, vendor: 'none', validate: (value) => ({ value: value as { at: Date } }) },

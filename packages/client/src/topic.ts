@@ -13,7 +13,7 @@ export interface Topic<Name extends string = string, K = unknown, V = unknown> {
 }
 
 /** A topic with any key and value types. */
-// oxlint-disable-next-line typescript/no-explicit-any -- a Serde is both producer and consumer of its type: only `any` covers all.
+// oxlint-disable-next-line typescript/no-explicit-any -- Serde is invariant, so only `any` matches every type.
 export type AnyTopic = Topic<string, any, any>;
 
 /** A topic whose keys and values are raw bytes. */

@@ -28,7 +28,7 @@ const INDEX = {
   'connection.url': 'http://localhost:9200',
 };
 
-void test('what is not known here is passed over and told, as far as the connector has a name of Kafka Connect', async () => {
+void test('warns about unknown configs under a Kafka Connect class name, and rejects them otherwise', async () => {
   const settings = {
     ...INDEX,
     'index.name': 'orders',
@@ -43,9 +43,9 @@ void test('what is not known here is passed over and told, as far as the connect
     'transforms.old.type': 'org.apache.kafka.connect.transforms.Flatten$Value',
   };
   assert.deepEqual((await plan(settings)).passedOver, [
-    '"index.name" does nothing here.',
-    '"behaviour.on.null.values" does nothing here. Is "behavior.on.null.values" meant?',
-    '"transforms.old.type" does nothing: old is none of its "transforms".',
+    '"index.name" is unknown and has no effect.',
+    '"behaviour.on.null.values" is unknown and has no effect. Did you mean "behavior.on.null.values"?',
+    '"transforms.old.type" has no effect: old is not listed in "transforms".',
     '"key.converter.schemas.enable" has no effect: only the JSON converter has an envelope.',
   ]);
   assert.equal((await problems({ ...settings, 'connector.class': 'search' })).length, 4);
@@ -53,7 +53,7 @@ void test('what is not known here is passed over and told, as far as the connect
   assert.equal((await problems({ ...settings, 'transforms.key.feild': 'id' })).length, 1);
 });
 
-void test('what forms send without a value is as if it were not there', async () => {
+void test('treats an empty value, as web forms send it, as unset', async () => {
   const planned = await plan({
     ...INDEX,
     transforms: '',
@@ -66,7 +66,7 @@ void test('what forms send without a value is as if it were not there', async ()
   assert.match((await problems({ ...INDEX, 'connection.url': '' }))[0]!, /"connection.url"/);
 });
 
-void test('a group and where it begins have the names of consumers, too', async () => {
+void test('accepts consumer.override.* for the group id and the offset reset policy', async () => {
   const { settings } = await plan({
     ...INDEX,
     'consumer.override.group.id': 'indexers',
@@ -75,13 +75,13 @@ void test('a group and where it begins have the names of consumers, too', async 
   assert.deepEqual([settings['group.id'], settings['auto.offset.reset']], ['indexers', 'latest']);
 });
 
-void test('files end when either interval says so, and never by time when both are -1', async () => {
+void test('accepts -1 for both rotation intervals', async () => {
   const BUCKET = { 'connector.class': 'S3SinkConnector', topics: 'x', 's3.bucket.name': 'x' };
   const off = { 'rotate.interval.ms': '-1', 'rotate.schedule.interval.ms': '-1' };
   assert.deepEqual(await problems({ ...BUCKET, ...off, 's3.compression.type': 'gzip' }), []);
 });
 
-void test('secrets lie in files, and are in no message', async () => {
+void test('resolves secrets from files and keeps them out of error messages', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'moldau-'));
   try {
     writeFileSync(
@@ -105,7 +105,7 @@ void test('secrets lie in files, and are in no message', async () => {
       'topics.regex': '${vault:shop:topics}',
     });
     for (const each of [
-      /"connection.url" cannot be used; it has to be/,
+      /"connection.url" is invalid. It must be/,
       /"connection.username": Cannot resolve .* has no property "user"/,
       /"connection.password": Cannot resolve .* cannot be read \(ENOENT\)/,
       /no config provider named "vault" \(configured providers: env, file, directory\)/,
@@ -131,7 +131,7 @@ void test("warns about a config that Kafka's transform ignores too, but not unde
   assert.equal((await problems(debezium)).length, 1);
 });
 
-void test('warns if a runtime config asks for another behaviour, and rejects an invalid value', async () => {
+void test('warns if a runtime config requests different behaviour, and rejects an invalid value', async () => {
   const same = {
     name: 'shop',
     'errors.log.enable': 'true',

@@ -67,7 +67,7 @@ export { valueKey } from './data/value-key.ts';
 export type { Allowlists } from './connector-access.ts';
 export { loadConnector } from './known-connectors.ts';
 export { serveConnectors, type ServedConnectors, type ServeOptions } from './serve-connectors.ts';
-export type { SourceOffsets, SourcePlace } from './source/source-offsets.ts';
+export type { SourceOffsets, SourcePartition, SourcePlace } from './source/source-offsets.ts';
 export { SettingsError, type GivenSettings } from './settings/check-settings.ts';
 export {
   anyText,

@@ -47,19 +47,15 @@ export function knownConnector(
   own: readonly ConnectorDefinition[] = [],
 ): ConnectorDefinition | string {
   if (typeof name !== 'string')
-    return '"connector.class" is missing: it says which connector this is, such as "files".';
+    return '"connector.class" is missing. Set it to the name of a connector, such as "files".';
   if (isPath(name))
-    return `"connector.class" is "${name}", and a worker loads nothing that it is told by others: start it with --plugin ${name}, and use the connector's name here.`;
+    return `"connector.class" is "${name}", but a worker does not load modules named in a config. Start ` + `the worker with --plugin ${name}, and use the connector's name here.`;
   const all = [...own, ...CONNECTORS];
   const found = all.find((each) => each.name === name || hasOtherName(each, name));
   if (found !== undefined) return found;
   const names = all.map((each) => each.name);
   const meant = closestName(name, names);
-  return `"connector.class" is "${name}", and there is no such connector. ${
-    meant === undefined
-      ? `There are ${names.join(', ')}; one of your own is named by its path, as ./my-sink.ts.`
-      : `Is "${meant}" meant?`
-  }`;
+  return `"connector.class" is "${name}", which is not a known connector. ` + `${meant === undefined ? `Use one of ${names.join(', ')}, or the path of a plugin, such as ./my-sink.ts.` : `Did you mean "${meant}"?`}`;
 }
 
 /**
@@ -93,7 +89,7 @@ export async function loadConnector(path: string, folder: string): Promise<Conne
     const found = module.default;
     if (typeof found === 'object' && found !== null && 'kind' in found && 'open' in found)
       return found as ConnectorDefinition;
-    return `"connector.class" is "${path}", which has no connector as its default export: export default defineSink({ … }).`;
+    return `"connector.class" is "${path}", but that module's default export is not a connector. Use: ` + 'export default defineSink({ … }).';
   } catch (error) {
     return `"connector.class" is "${path}", which cannot be loaded: ${error instanceof Error ? error.message : String(error)}`;
   }

@@ -46,7 +46,7 @@ async function runSink(broker: TestBroker, settings: object, count: number): Pro
   return records;
 }
 
-void test('a sink gets what the transforms leave, and dead letters say which step refused a record', async () => {
+void test('a sink receives transformed records, and dead letters name the stage that rejected a record', async () => {
   await using broker = await startBroker({ topics: { 'web-paid': 1, letters: 1 } });
   await using kafka = connect({ brokers: broker.brokers });
   const send = (value: string, headers = {}): Promise<unknown> =>
@@ -73,7 +73,7 @@ void test('a sink gets what the transforms leave, and dead letters say which ste
   }
 });
 
-void test("a source's records go through the transforms and get the envelope of Kafka Connect's converter", async () => {
+void test('a source\'s records pass through the transforms and get the JsonConverter envelope', async () => {
   await using broker = await startBroker({ topics: { paid: 1 } });
   const valueSchema = {
     type: 'struct',

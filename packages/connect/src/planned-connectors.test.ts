@@ -10,7 +10,7 @@ const hook = defineSink({
   name: 'hook',
   doc: 'for the test',
   settings: {
-    url: url('where to'),
+    url: url('the destination URL'),
     size: whole('how many', { default: 10, min: 1 }),
     password: optional(secret(whole('a number that is secret'))),
   },
@@ -35,7 +35,7 @@ async function problems(connectors: Readonly<Record<string, GivenSettings>>): Pr
 
 const HOOK = { 'connector.class': 'hook', topics: 'clicks', url: 'http://localhost' };
 
-void test('settings have their types and defaults, and values of the environment', async () => {
+void test('parses configs to their types, applies defaults and resolves environment variables', async () => {
   const [planned] = await plan(
     { a: { ...HOOK, topics: ['a', 'b'], url: '${env:WHERE}' } },
     { WHERE: 'http://x:1/' },
@@ -45,26 +45,26 @@ void test('settings have their types and defaults, and values of the environment
   assert.deepEqual(planned!.settings.topics, ['a', 'b']);
 });
 
-void test('tells all that is wrong at once, with the name and the cure', async () => {
+void test('reports all validation errors together, each with the config name and a fix', async () => {
   assert.deepEqual(
     await problems({
       a: { 'connector.class': 'hok' },
       b: { ...HOOK, topics: undefined, url: undefined, sise: 3, size: 'many', password: 'hidden', zzzzzz: 1 },
       c: { topics: 'x' },
-    }).then((all) => all.map((each) => each.replace(/It has connector.*/, 'It has …'))),
+    }).then((all) => all.map((each) => each.replace(/Valid configs: connector.*/, 'Valid configs: …'))),
     [
-      'a: "connector.class" is "hok", and there is no such connector. Is "hook" meant?',
-      'b: "sise" is not a setting of it. Is "size" meant?',
-      'b: "zzzzzz" is not a setting of it. It has …',
-      'b: "url" is missing: where to. It has to be a URL such as http://host:port.',
-      'b: "size" is "many"; it has to be a whole number of 1 or more.',
-      'b: "password" cannot be used; it has to be a whole number of 0 or more.',
-      'c: "connector.class" is missing: it says which connector this is, such as "files".',
+      'a: "connector.class" is "hok", which is not a known connector. Did you mean "hook"?',
+      'b: "sise" is not a known config. Did you mean "size"?',
+      'b: "zzzzzz" is not a known config. Valid configs: …',
+      'b: "url" is missing (the destination URL). It must be a URL such as http://host:port.',
+      'b: "size" is "many". It must be an integer of 1 or more.',
+      'b: "password" is invalid. It must be an integer of 0 or more.',
+      'c: "connector.class" is missing. Set it to the name of a connector, such as "files".',
     ],
   );
 });
 
-void test('finds what no single setting tells', async () => {
+void test('rejects invalid combinations of configs', async () => {
   const letters = { 'errors.deadletterqueue.topic.name': 'letters' };
   const [none, ...more] = await problems({
     a: { 'connector.class': 'hook', url: 'http://x' },
@@ -78,13 +78,13 @@ void test('finds what no single setting tells', async () => {
       'path.format': 'QQ',
     },
   });
-  assert.match(none!, /a: either "topics" or "topics.regex"/);
-  assert.match(more[0]!, /b: "errors.deadletterqueue.topic.name" needs "errors.tolerance": all/);
+  assert.match(none!, /a: Set exactly one of "topics" and "topics.regex"/);
+  assert.match(more[0]!, /b: "errors.deadletterqueue.topic.name" requires errors.tolerance=all/);
   assert.match(more[1]!, /c: "columns" is missing/);
   assert.match(more[2]!, /c: "path.format": "QQ" is not supported/);
 });
 
-void test('shows no secrets, of misspelt names neither', () => {
+void test('masks secrets, including undeclared configs whose names suggest a secret', () => {
   const shown = shownSettings(
     { pin: secret(text('')), url: text('') },
     { pin: '1', url: 'u', pasword: '2', dbpassword: '3', 'value.converter.basic.auth.user.info': 'me:4' },
@@ -98,7 +98,7 @@ void test('shows no secrets, of misspelt names neither', () => {
   });
 });
 
-void test('a password in a URL is in no message', async () => {
+void test('keeps a password in a URL out of error messages', async () => {
   const [first, second] = await problems({
     a: { ...HOOK, url: 'http://shop:hidden@localhost' },
     b: {
@@ -107,7 +107,7 @@ void test('a password in a URL is in no message', async () => {
       'connection.url': 'jdbc:postgresql://localhost/shop?user=shop&password=hidden&sslmode=no',
     },
   });
-  assert.match(first!, /a: "url" cannot be used; it has to be/);
+  assert.match(first!, /a: "url" is invalid. It must be/);
   assert.match(second!, /b: "connection.url" is invalid. The parameter sslmode/);
   assert.doesNotMatch(`${first} ${second}`, /hidden/);
 });

@@ -17,7 +17,7 @@ const sinks = (url: string): Readonly<Record<string, Readonly<Record<string, str
   s3: { 's3.bucket.name': 'shop', 'store.url': url, ...KEYS },
 });
 
-void test('refused credentials end the connector at once, with the settings that have them', async (t) => {
+void test('fails immediately on rejected credentials, and names the configs that hold them', async (t) => {
   const refusal = '<Error><Code>InvalidAccessKeyId</Code><Message>no such key</Message></Error>';
   const server = createServer((_, response) => response.writeHead(401).end(refusal)).listen(0, '127.0.0.1');
   await once(server, 'listening');
@@ -33,7 +33,7 @@ void test('refused credentials end the connector at once, with the settings that
   }
 });
 
-void test('a target that is away is waited for, and that is said with the setting that names it', async () => {
+void test('waits for an unavailable destination, and logs the config that holds its address', async () => {
   const server = createServer().listen(0, '127.0.0.1');
   await once(server, 'listening');
   const { port } = server.address() as AddressInfo;
@@ -41,7 +41,7 @@ void test('a target that is away is waited for, and that is said with the settin
   for (const [name, settings] of Object.entries(sinks(`http://127.0.0.1:${port}`))) {
     const sink = await openSink({ 'connector.class': name, ...settings });
     const told = sink.told.join();
-    assert.match(told, /ECONNREFUSED.*It is waited for\.$/, name);
+    assert.match(told, /ECONNREFUSED.*Waiting for it to become available\.$/, name);
     assert.match(told, /"(connection\.url|hdfs\.url|store\.url)"/, name);
     assert.doesNotMatch(told, /hidden/);
     await sink.close?.();

@@ -47,7 +47,7 @@ async function until(done: () => boolean): Promise<void> {
   while (!done()) await new Promise((resolve) => setTimeout(resolve, 5));
 }
 
-void test('commits what the target has, and nothing else: a worker that goes on begins behind it', async () => {
+void test('commits only stored records, and a restarted worker resumes after them', async () => {
   await using broker = await startBroker({ topics: { clicks: 1 } });
   await send(broker, 1, 2, 3);
   const first: unknown[] = [];
@@ -71,7 +71,7 @@ void test('commits what the target has, and nothing else: a worker that goes on 
   await two.running.close();
   assert.deepEqual(
     two.news.map(({ message }) => message),
-    ['the disk is full. It is retried until it succeeds.'],
+    ['the disk is full. Retrying until it succeeds.'],
   );
 
   const last: unknown[] = [];
@@ -89,7 +89,7 @@ void test('commits what the target has, and nothing else: a worker that goes on 
   );
 });
 
-void test('says what it waits for when there is no such topic, and goes on when it is there', async () => {
+void test('reports a missing topic, and resumes once it is created', async () => {
   await using broker = await startBroker({ settings: { 'auto.create.topics.enable': false } });
   const given: unknown[] = [];
   const { running, news } = await sink(broker, {
@@ -97,14 +97,14 @@ void test('says what it waits for when there is no such topic, and goes on when 
   });
   await until(() => running.status[0]!.state === 'waiting');
   assert.match(running.status[0]!.trouble!, /clicks/);
-  assert.match(news[0]!.message, /clicks.* It is waited for\.$/);
+  assert.match(news[0]!.message, /clicks.* Waiting for it to become available\.$/);
   await broker.createTopic('clicks');
   await send(broker, 1);
   await until(() => given.length === 1 && running.status[0]!.state === 'running');
   await running.close();
 });
 
-void test('gives the same records again after a failure, in order', async () => {
+void test('redelivers the same records in order after a retriable failure', async () => {
   await using broker = await startBroker({ topics: { clicks: 1 } });
   await send(broker, 1, 2, 3);
   const calls: unknown[][] = [];
@@ -121,11 +121,11 @@ void test('gives the same records again after a failure, in order', async () => 
     [1, 2, 3],
   ]);
   assert.equal(running.status[0]!.state, 'running');
-  assert.equal(news.at(-1)!.message, 'the target works again');
+  assert.equal(news.at(-1)!.message, 'the destination has recovered');
   await running.close();
 });
 
-void test('ends at a record that the target refuses, and says which, and what to do', async () => {
+void test('fails at a rejected record, and reports its offset and a remedy', async () => {
   await using broker = await startBroker({ topics: { clicks: 1 } });
   await send(broker, 1, 2);
   const { running } = await sink(broker, {
@@ -134,11 +134,11 @@ void test('ends at a record that the target refuses, and says which, and what to
   await running.ended();
   const { state, trouble } = running.status[0]!;
   assert.equal(state, 'failed');
-  assert.match(trouble!, /clicks-0 at offset 1 cannot be taken: no such field.*"errors.tolerance": all/);
+  assert.match(trouble!, /clicks-0 at offset 1 was rejected: no such field.*errors.tolerance=all/);
   await running.close();
 });
 
-void test('a record that ended the connector comes again when it goes on', async () => {
+void test('redelivers the record that failed the connector after a restart', async () => {
   await using broker = await startBroker({ topics: { clicks: 1 } });
   await using kafka = connect({ brokers: broker.brokers });
   await send(broker, 1, 2, 3);
@@ -183,7 +183,7 @@ void test('a record that ended the connector comes again when it goes on', async
   rmSync(folder, { recursive: true });
 });
 
-void test('keeps what the target or the converter refuses in the dead-letter topic, with the reason', async () => {
+void test('writes records rejected by the destination or the converter to the dead-letter topic, with the reason', async () => {
   await using broker = await startBroker({ topics: { clicks: 1, letters: 1 } });
   await send(broker, 1, 2);
   await using kafka = connect({ brokers: broker.brokers });
@@ -195,7 +195,7 @@ void test('keeps what the target or the converter refuses in the dead-letter top
     {
       write: (records, { refuse }) => {
         for (const record of records)
-          if (record.value === 2) refuse(record, new TypeError('two is refused'));
+          if (record.value === 2) refuse(record, new TypeError('two is rejected'));
           else kept.push(record.value);
         return Promise.resolve();
       },
@@ -229,7 +229,7 @@ void test('keeps what the target or the converter refuses in the dead-letter top
   );
 });
 
-void test('a partition whose target is slow holds up no other', async () => {
+void test('a slow partition does not block other partitions', async () => {
   await using broker = await startBroker({ topics: { clicks: 2 } });
   await using kafka = connect({ brokers: broker.brokers });
   const { promise: free, resolve: letGo } = Promise.withResolvers<void>();
@@ -251,7 +251,7 @@ void test('a partition whose target is slow holds up no other', async () => {
   await running.close();
 });
 
-void test('ends though its target is away, and as many partitions wait for it as may be written at a time', async () => {
+void test('closes while the destination is unavailable and all in-flight slots are retrying', async () => {
   await using broker = await startBroker({ topics: { clicks: 1 } });
   await send(broker, 1);
   const away = { write: () => Promise.reject(new RetriableError('away')) };
@@ -260,7 +260,7 @@ void test('ends though its target is away, and as many partitions wait for it as
   await running.close();
 });
 
-void test('goes on when the broker was killed', async () => {
+void test('resumes after the broker is killed', async () => {
   await using broker = await startBroker({ topics: { clicks: 1 } });
   const written = new Set<unknown>();
   const { running } = await sink(broker, {
@@ -274,7 +274,7 @@ void test('goes on when the broker was killed', async () => {
   await running.close();
 });
 
-void test('the partitions of a process that was killed are free after ten seconds', async () => {
+void test('releases the partitions of a killed process after ten seconds', async () => {
   await using broker = await startBroker({ clock: 'manual', topics: { clicks: 1 } });
   await send(broker, 1);
   const mortal = connect({ brokers: broker.brokers });

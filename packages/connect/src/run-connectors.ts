@@ -119,7 +119,7 @@ export class RunningConnectors {
         producer: () => this.#sender,
         offsets: async () => {
           const [kept, topic] = await (this.#offsets ??= this.#openOffsets());
-          return kept.of(connector, (record) => topic.write(record));
+          return kept.forConnector(connector, (record) => topic.write(record));
         },
         tell: (level, message) => this.#tell({ level, connector, message }),
       }),

@@ -112,7 +112,7 @@ async function openSink(
     tasks.map((task) =>
       task.run().catch((error: unknown) => {
         failure ??= describeFailure(error);
-        tell('error', `it has ended: ${describeFailure(error)}`);
+        tell('error', `connector failed: ${describeFailure(error)}`);
         for (const each of tasks) each.close();
       }),
     ),
@@ -172,7 +172,7 @@ async function openSource(
     tell: (message, level = 'info') => tell(level, message),
     send: async (record) => {
       const topic = record.topic ?? common.topic;
-      if (topic === undefined) throw new TypeError('the record has no topic, and the setting "topic" none');
+      if (topic === undefined) throw new TypeError('The record has no topic. Set one on the record, or set the "topic" config.');
       const sent = await sentRecord(record, topic, converting);
       if (sent === undefined) return undefined;
       const stored = await producer().send(sent.topic, sent.record);
@@ -185,7 +185,7 @@ async function openSource(
   let failure: string | undefined;
   source.ended?.then(resolve, (error: unknown) => {
     failure = messageOf(error);
-    tell('error', `it has ended: ${failure}`);
+    tell('error', `connector failed: ${failure}`);
     resolve();
   });
   return {

@@ -36,7 +36,7 @@ async function worker(
       doc: 'for the test',
       settings: {
         password: optional(secret(text('a secret'))),
-        fails: optional(text('why it cannot be opened')),
+        fails: optional(text('the error to throw when the sink is opened')),
       },
       forgetOffsets: (_, partitions) => Promise.resolve(void values.push(partitions?.length ?? 'all')),
       open: ({ settings }) => {
@@ -104,7 +104,7 @@ async function send(broker: TestBroker, ...values: readonly number[]): Promise<v
     await kafka.producer().send('clicks', { key: null, value: Buffer.from(String(value)), partition });
 }
 
-void test('workers share the tasks, and who dies is replaced', async () => {
+void test('workers share the tasks, and the tasks of a dead worker are reassigned', async () => {
   await using broker = await startBroker({ topics: { clicks: 2 } });
   const written: Written = new Map();
   const mortal = connect({ brokers: broker.brokers });
@@ -129,7 +129,7 @@ void test('workers share the tasks, and who dies is replaced', async () => {
   await one.close().catch(() => {});
 });
 
-void test('what connectors are built with is listed and described on request', async () => {
+void test('lists and describes converters, transforms and predicates if connectorsOnly=false', async () => {
   await using broker = await startBroker();
   await using one = await worker(broker, new Map(), 'one');
   const classes = async (call: string): Promise<readonly string[]> =>
@@ -154,7 +154,7 @@ void test('what connectors are built with is listed and described on request', a
   assert.equal((await ask(one, validation, { 'connector.class': 'files', ...settings })).status, 400);
 });
 
-void test('a worker ends when the brokers have gone', async () => {
+void test('a worker shuts down when the brokers are unreachable', async () => {
   const broker = await startBroker({ topics: { clicks: 1 } });
   const kafka = connect({ brokers: broker.brokers, closeTimeout: 100 });
   const one = await worker(broker, new Map(), 'one', kafka);
@@ -166,7 +166,7 @@ void test('a worker ends when the brokers have gone', async () => {
   await kafka.close().catch(() => {});
 });
 
-void test('a connector is paused, stopped, moved and goes on', async () => {
+void test('pauses, stops, repositions and resumes a connector', async () => {
   await using broker = await startBroker({ topics: { clicks: 1 } });
   const written: Written = new Map();
   await using one = await worker(broker, written, 'one');
@@ -197,7 +197,7 @@ void test('a connector is paused, stopped, moved and goes on', async () => {
   assert.deepEqual(written.get('one'), [1, 1]);
 });
 
-void test('what cannot be opened has failed, and says why; with other settings it runs', async () => {
+void test('a connector that cannot be opened fails with the reason, and runs after its config is fixed', async () => {
   await using broker = await startBroker({ topics: { clicks: 1 } });
   await using one = await worker(broker, new Map(), 'one');
   const config = { ...KEPT, 'tasks.max': '1', password: 'hidden' };
@@ -211,7 +211,7 @@ void test('what cannot be opened has failed, and says why; with other settings i
   await inStates(one, 'shop', 'RUNNING');
 });
 
-void test('secrets are stored and not shown: stars mean what is stored', async () => {
+void test('stores secrets without showing them, and treats the mask as the stored value', async () => {
   await using broker = await startBroker({ topics: { clicks: 1 } });
   await using kafka = connect({ brokers: broker.brokers });
   await using one = await worker(broker, new Map(), 'one');
@@ -246,7 +246,7 @@ void test('secrets are stored and not shown: stars mean what is stored', async (
   }
 });
 
-void test("goes on with what Kafka Connect's workers have left", async () => {
+void test('resumes the connectors that Kafka Connect workers stored', async () => {
   await using broker = await startBroker({ topics: { clicks: 1 } });
   await using kafka = connect({ brokers: broker.brokers });
   const config = { 'connector.class': 'kept', topics: 'clicks', 'tasks.max': '1', name: 'shop' };
@@ -271,16 +271,16 @@ void test("goes on with what Kafka Connect's workers have left", async () => {
   const written: Written = new Map();
   await using one = await worker(broker, written, 'one');
   await until(() => written.get('one')!.length === 1);
-  assert.deepEqual(written.get('one'), ['1'], "by the worker's converter");
+  assert.deepEqual(written.get('one'), ['1'], 'converted by the worker\'s default converter');
   const unknown = await until(async () => {
     const { status, body } = await ask(one, 'GET /connectors/cassandra/status');
     return status === 200 && body;
   });
   assert.equal(unknown.connector.state, 'FAILED');
-  assert.match(unknown.connector.trace, /"CassandraSink", and there is no such connector/);
+  assert.match(unknown.connector.trace, /"CassandraSink", which is not a known connector/);
 });
 
-void test('a topic that forgets is refused', async () => {
+void test('rejects an internal topic that is not compacted', async () => {
   await using broker = await startBroker({ topics: { 'connect-status': 1 } });
   await assert.rejects(
     worker(broker, new Map(), 'one'),
@@ -288,7 +288,7 @@ void test('a topic that forgets is refused', async () => {
   );
 });
 
-void test('what a record is refused for is kept with the task that refused it', async () => {
+void test('a dead letter names the connector and the task that rejected the record', async () => {
   await using broker = await startBroker({ topics: { clicks: 1, letters: 1 } });
   await using kafka = connect({ brokers: broker.brokers });
   await using one = await worker(broker, new Map(), 'one');
@@ -300,7 +300,7 @@ void test('what a record is refused for is kept with the task that refused it', 
   assert.match(letter.headers.text('__connect.errors.task.id')!, /^[01]$/);
 });
 
-void test('what is logged is changed while it runs, on one worker or on all', async () => {
+void test('changes log levels at run time, on one worker or on all', async () => {
   await using broker = await startBroker();
   await using one = await worker(broker, new Map(), 'one');
   const levels = async (): Promise<Record<string, { level: string }>> =>

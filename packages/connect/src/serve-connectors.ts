@@ -109,7 +109,7 @@ export async function serveConnectors(options: ServeOptions): Promise<ServedConn
   if (!LOOPBACK.test(bound.address) && login === undefined && options.allowAnonymous !== true) {
     server.close().closeAllConnections();
     throw new SettingsError([
-      `The REST API would listen on ${host} without authentication. Set credentials with --rest-login-file, ` +
+      `The REST API would listen on ${host} without authentication. Set credentials with --rest-credentials-file, ` +
         'or pass --allow-anonymous if something else restricts access to it.',
     ]);
   }

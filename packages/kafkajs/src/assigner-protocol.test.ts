@@ -7,7 +7,7 @@ import { AssignerProtocol } from './assigner-protocol.ts';
 
 const bytes = (hex: string): Buffer => Buffer.from(hex.replaceAll(' ', ''), 'hex');
 
-it('reads and writes the bytes of kafkajs', () => {
+it('encodes and decodes the same bytes as KafkaJS', () => {
   const metadata = bytes('0000 00000001 0001 74 00000000');
   assert.deepEqual(AssignerProtocol.MemberMetadata.encode({ version: 0, topics: ['t'] }), metadata);
   assert.deepEqual(AssignerProtocol.MemberMetadata.decode(metadata), {
@@ -21,11 +21,11 @@ it('reads and writes the bytes of kafkajs', () => {
   assert.deepEqual(AssignerProtocol.MemberAssignment.decode(assignment), value);
 });
 
-it('a member without partitions has no bytes', () => {
+it('decodes an empty assignment buffer as null', () => {
   assert.equal(AssignerProtocol.MemberAssignment.decode(Buffer.alloc(0)), null);
 });
 
-it('any assignment comes back', () => {
+it('round-trips any assignment', () => {
   const assignments = fc.dictionary(fc.string({ maxLength: 9 }), fc.array(fc.nat(1_000), { maxLength: 5 }));
   fc.assert(
     fc.property(assignments, (assignment) => {

@@ -24,7 +24,7 @@ const assignors = (...assigners: PartitionAssigner[]): ReturnType<typeof assigno
     topics: () => ['apples'],
   });
 
-test('kafkajs`s own assigner is the client`s; one built on it deals partitions in turn, to those who want them', async () => {
+test('maps roundRobin to the built-in assignor, and a derived assigner assigns round-robin to subscribers only', async () => {
   const renamed: PartitionAssigner = (config) => ({
     ...PartitionAssigners.roundRobin(config),
     name: 'Renamed',
@@ -47,7 +47,7 @@ test('kafkajs`s own assigner is the client`s; one built on it deals partitions i
   });
 });
 
-test('what an assigner adds to its subscription goes along', () => {
+test('passes on the user data of a custom assigner\'s subscription', () => {
   const { MemberMetadata } = AssignerProtocol;
   const [own] = assignors((config) => ({
     ...PartitionAssigners.roundRobin(config),

@@ -31,7 +31,7 @@ export type Assigner = {
  * KafkaJS passes its internal cluster object to assigners. This one provides only
  * `findTopicPartitionMetadata(topic)`, which is what assigners need.
  */
-// oxlint-disable-next-line typescript/no-explicit-any -- applications have written kafkajs's type, of which most is not there.
+// oxlint-disable-next-line typescript/no-explicit-any -- must accept KafkaJS's much larger Cluster type.
 export type Cluster = any;
 
 export type PartitionAssigner = (config: { cluster: Cluster; groupId: string; logger: Logger }) => Assigner;

@@ -28,8 +28,8 @@ const login = (
     logger,
   );
 
-describe('an authentication provider of the application', () => {
-  it('asks and is answered, as often as it likes', async () => {
+describe('a custom authentication provider', () => {
+  it('can exchange any number of messages', async () => {
     const told: unknown[] = [];
     const simon = login(async ({ host, port, saslAuthenticate }) => {
       told.push(host, port);
@@ -44,19 +44,19 @@ describe('an authentication provider of the application', () => {
     assert.deepEqual(told, ['kafka.example', 9093, 'hello yourself', undefined]);
   });
 
-  it('fails the login by what it throws, before and after a message', async () => {
+  it('fails authentication if it throws, before or after a message', async () => {
     await assert.rejects(
       async () => login(() => Promise.reject(new Error('no key'))).exchange('a:1'),
       /no key/,
     );
     const wrong = login(async ({ saslAuthenticate }) => {
       await saslAuthenticate({ request: request('x'), response });
-      throw new Error('wrong answer');
+      throw new Error('wrong response');
     });
-    await assert.rejects((await wrong.exchange('a:1')).next(Buffer.from('y')), /wrong answer/);
+    await assert.rejects((await wrong.exchange('a:1')).next(Buffer.from('y')), /wrong response/);
   });
 
-  it('has to say something, with its length before it', async () => {
+  it('must send at least one length-prefixed message', async () => {
     await assert.rejects(async () => login(async () => {}).exchange('a:1'), /without a call/);
     const bare = login(async ({ saslAuthenticate }) => {
       await saslAuthenticate({ request: { encode: () => Buffer.from('bare') } });
@@ -65,7 +65,7 @@ describe('an authentication provider of the application', () => {
   });
 });
 
-it('aws sends what kafkajs sends', async () => {
+it('the aws mechanism sends the same message as KafkaJS', async () => {
   const aws = awsLogin({
     authorizationIdentity: 'who',
     accessKeyId: 'key',

@@ -92,7 +92,7 @@ async function exchangeOf(
   const next = (): Promise<Buffer | undefined> => Promise.race([over.then(() => undefined), said.promise]);
   const first = await next();
   if (first === undefined)
-    throw new KafkaJSNonRetriableError('authenticate() ended without a call of saslAuthenticate');
+    throw new KafkaJSNonRetriableError('authenticate() returned without a call to saslAuthenticate');
   return {
     first: () => first,
     next: (challenge) => {
@@ -109,7 +109,7 @@ function withoutLength(bytes: Buffer): Buffer {
   const length = bytes.length - LENGTH_BYTES;
   if (length >= 0 && bytes.readInt32BE(0) === length) return bytes.subarray(LENGTH_BYTES);
   throw new KafkaJSNonRetriableError(
-    'SASL: encode() has to give the length of the message (int32) and the message',
+    'SASL: encode() must return the message prefixed with its length (int32)',
   );
 }
 

@@ -33,7 +33,7 @@ function scheduled(slots: number): {
     paused,
     work: (name) => {
       const taken = { partition: { topic: name[0], partition: 0 } };
-      return { name, taken, stale: false, revoking: false } as unknown as BatchWork;
+      return { name, fetched: taken, stale: false, revoking: false } as unknown as BatchWork;
     },
     end: async (name) => {
       ends.get(name)!();
@@ -43,7 +43,7 @@ function scheduled(slots: number): {
 }
 
 describe('BatchSchedule', () => {
-  it('begins no more than there are slots, then in order', async () => {
+  it('runs at most as many batches as there are slots, in order', async () => {
     const { schedule, said, work, end } = scheduled(1);
     for (const name of ['a', 'b', 'c']) schedule.add(work(name));
     await end('a');
@@ -51,7 +51,7 @@ describe('BatchSchedule', () => {
     assert.deepEqual(said, ['begin a', 'begin b', 'begin c']);
   });
 
-  it('begins no batch of a partition beside another one of it, and others meanwhile', async () => {
+  it('never runs two batches of one partition concurrently, but runs other partitions', async () => {
     const { schedule, said, work, end } = scheduled(2);
     for (const name of ['a', 'a again', 'b', 'c']) schedule.add(work(name));
     await end('b');
@@ -60,7 +60,7 @@ describe('BatchSchedule', () => {
     assert.deepEqual(said, ['begin a again']);
   });
 
-  it('a paused one takes no slot and begins when it is resumed', () => {
+  it('does not use a slot for a paused batch', () => {
     const { schedule, said, paused, work } = scheduled(1);
     paused.add('a');
     schedule.add(work('a'));
@@ -69,7 +69,7 @@ describe('BatchSchedule', () => {
     assert.deepEqual(said, ['begin b']);
   });
 
-  it('resumes what is not paused any more', () => {
+  it('starts only the batches that are no longer paused', () => {
     const { schedule, said, paused, work } = scheduled(2);
     paused.add('a').add('b');
     schedule.add(work('a'));
@@ -79,7 +79,7 @@ describe('BatchSchedule', () => {
     assert.deepEqual(said, ['begin b']);
   });
 
-  it('says that there is room when a slot is free and nothing waits', async () => {
+  it('reports a free slot only when no batch is waiting', async () => {
     const { schedule, work, end } = scheduled(1);
     let room = false;
     schedule.add(work('a'));
@@ -91,7 +91,7 @@ describe('BatchSchedule', () => {
     assert.equal(room, true);
   });
 
-  it('drops what waits, and leaves alone what is in work', async () => {
+  it('drops waiting batches but not running ones', async () => {
     const { schedule, said, paused, work, end } = scheduled(1);
     paused.add('c');
     for (const name of ['a', 'b', 'c']) schedule.add(work(name));
@@ -101,7 +101,7 @@ describe('BatchSchedule', () => {
     assert.deepEqual(said, ['begin a', 'dropped b', 'dropped c', 'dropped d']);
   });
 
-  it('begins nothing that is stale, or after stop', async () => {
+  it('does not start stale batches, or any batch after stop', async () => {
     const { schedule, said, work, end } = scheduled(1);
     schedule.add(work('a'));
     const stale = work('b');

@@ -28,7 +28,7 @@ export class BatchSchedule {
   readonly #later = new Map<BatchWork, NodeJS.Timeout>();
   readonly #working = new Map<BatchWork, Promise<void>>();
   #stopped = false;
-  #room: (() => void) | undefined;
+  #onSlotFree: (() => void) | undefined;
 
   constructor(slots: number, hooks: ScheduleHooks) {
     this.#slots = slots;
@@ -83,7 +83,7 @@ export class BatchSchedule {
 
   /** Resolves when a slot is free or the scheduler has stopped. */
   async room(): Promise<void> {
-    while (!this.#stopped && this.#slots === 0) await new Promise<void>((resolve) => (this.#room = resolve));
+    while (!this.#stopped && this.#slots === 0) await new Promise<void>((resolve) => (this.#onSlotFree = resolve));
   }
 
   /** Resolves when the matching batches that are running now have finished. */
@@ -95,7 +95,7 @@ export class BatchSchedule {
   stop(): void {
     this.#stopped = true;
     this.drop(() => true);
-    this.#room?.();
+    this.#onSlotFree?.();
   }
 
   #begin(work: BatchWork): void {
@@ -115,6 +115,6 @@ export class BatchSchedule {
     this.#slots++;
     const next = this.#ready.findIndex((ready) => !this.#isBusy(ready));
     if (next >= 0) this.add(this.#ready.splice(next, 1)[0]!);
-    if (this.#slots > 0) this.#room?.();
+    if (this.#slots > 0) this.#onSlotFree?.();
   }
 }

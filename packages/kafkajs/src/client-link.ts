@@ -68,7 +68,7 @@ export class ClientLink {
   }
 
   async #connect(): Promise<Client> {
-    const client = connect(await options(this.#options));
+    const client = connect(await resolveConnectOptions(this.#options));
     try {
       await this.#reach(client);
       return client;
@@ -93,7 +93,7 @@ export class ClientLink {
   }
 }
 
-async function options(given: LinkOptions): ReturnType<typeof connectOptions> {
+async function resolveConnectOptions(given: LinkOptions): ReturnType<typeof connectOptions> {
   try {
     return await connectOptions(given.config, given);
   } catch (error) {

@@ -68,7 +68,7 @@ export class ConsumerRun implements WorkHost {
     this.#around = around;
     this.#config = config;
     this.#schedule = new BatchSchedule(Math.max(1, config.partitionsConsumedConcurrently ?? 1), {
-      process: (work) => this.#work(work),
+      process: (work) => this.#processBatch(work),
       isPaused: ({ taken: { partition } }) => this.isPaused(partition.topic, partition.partition),
       dropped: ({ taken }) => this.#source.release(taken.partition),
     });
@@ -118,7 +118,7 @@ export class ConsumerRun implements WorkHost {
       .then(() => this.#starts.keep(partitions, signal))
       .catch((error: Error) => {
         if (!signal.aborted)
-          this.#around.logger.warn(`Where the group begins is not committed: ${error.message}`);
+          this.#around.logger.warn(`Failed to commit the group's start offsets: ${error.message}`);
       })
       .finally(() => this.#keeping.delete(keeping));
     this.#keeping.add(keeping);
@@ -229,7 +229,7 @@ export class ConsumerRun implements WorkHost {
     }
   }
 
-  async #work(work: BatchWork): Promise<void> {
+  async #processBatch(work: BatchWork): Promise<void> {
     const began = Date.now();
     const { eachMessage, eachBatch } = this.#config;
     try {

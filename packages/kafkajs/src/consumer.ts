@@ -248,7 +248,7 @@ class FacadeConsumer {
       // If `fromBeginning` differs by topic, start at earliest and seek the other topics to latest on
       // assignment.
       from: fromBeginning === false ? 'latest' : 'earliest',
-      onRebalance: { assigned: (partitions) => this.#assigned(running, partitions) },
+      onRebalance: { assigned: (partitions) => this.#onAssigned(running, partitions) },
     }) as unknown as BytesConsumer;
     const run = new ConsumerRun(consumer, this.#config ?? {}, {
       ...this.#group,
@@ -266,11 +266,11 @@ class FacadeConsumer {
     const running: Running = { consumer, run, sought: new Map(), joined: false, joining: Date.now() };
     this.#running = running;
     run.start();
-    await this.#joined(running);
+    await this.#waitForJoin(running);
   }
 
   /** Resolves when the group has been joined, or when the run has ended or failed. */
-  async #joined(running: Running): Promise<void> {
+  async #waitForJoin(running: Running): Promise<void> {
     for (;;) {
       const { status, groupMetadata } = running.consumer;
       const { state } = status;
@@ -283,7 +283,7 @@ class FacadeConsumer {
     if (!running.joined) this.#tellJoined(running);
   }
 
-  #assigned(running: Running, partitions: readonly TopicPartition[]): void {
+  #onAssigned(running: Running, partitions: readonly TopicPartition[]): void {
     this.#applyPauses();
     for (const at of partitions) {
       const key = `${at.topic}:${at.partition}`;
@@ -317,7 +317,7 @@ class FacadeConsumer {
       for (const at of partitions)
         if (!known.has(`${at.topic}:${at.partition}`) && this.#isAssigned(at)) consumer.seek(at, 'latest');
     } catch (error) {
-      this.#logger.error(`Where to begin is not known: ${(error as Error).message}`, { ...this.#group });
+      this.#logger.error(`Failed to determine the start offsets: ${(error as Error).message}`, { ...this.#group });
     }
     this.#applyPauses();
   }
@@ -411,7 +411,7 @@ class FacadeConsumer {
     try {
       return await restartOnFailure(error);
     } catch (reason) {
-      this.#logger.error('The callback "restartOnFailure" failed; the consumer starts again', {
+      this.#logger.error('The "restartOnFailure" callback failed; restarting the consumer', {
         error: (reason as Error).message,
         ...this.#group,
       });

@@ -77,7 +77,7 @@ export type {
 } from './producer-api.ts';
 export type { Batch } from './batch.ts';
 export type * from './consumer-api.ts';
-export type * from './consumer-events.ts';
+
 export type * from './group-description.ts';
 export type * from './admin-api.ts';
 export type * from './admin-acls.ts';

@@ -9,7 +9,7 @@ const brokers = ['a:9092', 'b:9092'];
 const options = (config: Partial<KafkaConfig>): ReturnType<typeof connectOptions> =>
   connectOptions({ brokers, ...config }, { logger: createLogger({ level: logLevel.NOTHING }) });
 
-describe('the configuration of kafkajs', () => {
+describe('the KafkaJS config', () => {
   it('has defaults', async () => {
     assert.deepEqual(await options({}), {
       brokers,
@@ -22,17 +22,17 @@ describe('the configuration of kafkajs', () => {
     });
   });
 
-  it('gives up a broker that was never reached when all tries to connect would have failed', async () => {
+  it('derives the advertised-address timeout from the connection retries', async () => {
     const { advertisedTimeout } = await options({ connectionTimeout: 500, retry: { retries: 1 } });
     assert.equal(advertisedTimeout, 1_300);
   });
 
-  it('asks a function for the brokers', async () => {
+  it('accepts a function for brokers', async () => {
     assert.deepEqual((await options({ brokers: async () => ['c:1'] })).brokers, ['c:1']);
     await assert.rejects(options({ brokers: () => [] }), KafkaJSNonRetriableError);
   });
 
-  it('logs in', async () => {
+  it('converts SASL options', async () => {
     for (const mechanism of ['plain', 'scram-sha-256', 'scram-sha-512'] as const) {
       const { sasl, connectTimeout } = await options({
         sasl: { mechanism, username: 'u', password: 'p' } as SASLOptions,
@@ -46,13 +46,13 @@ describe('the configuration of kafkajs', () => {
     assert.deepEqual(await (sasl as { token(): unknown }).token(), { value: 'token' });
   });
 
-  it('hands on what concerns TLS', async () => {
+  it('passes TLS options through', async () => {
     assert.equal((await options({ ssl: true })).tls, true);
     assert.deepEqual((await options({ ssl: { servername: 'kafka' } })).tls, { servername: 'kafka' });
     assert.equal('tls' in (await options({ ssl: false })), false);
   });
 
-  it('refuses what makes no sense', () => {
+  it('rejects invalid options', () => {
     for (const wrong of [[], [1], undefined])
       assert.throws(() => checkConfig({ brokers: wrong as never }), KafkaJSNonRetriableError);
     assert.throws(

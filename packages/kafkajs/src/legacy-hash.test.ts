@@ -5,7 +5,7 @@ import { it } from 'node:test';
 
 import { legacyHash } from './legacy-hash.ts';
 
-it('legacyHash gives the numbers of kafkajs 1', () => {
+it('legacyHash matches KafkaJS 1', () => {
   const golden = {
     '': 275646684,
     a: -809885833,

@@ -17,7 +17,7 @@ export type logLevel = (typeof logLevel)[keyof typeof logLevel];
 export interface LoggerEntryContent {
   readonly timestamp: string;
   readonly message: string;
-  // oxlint-disable-next-line typescript/no-explicit-any -- kafkajs's own type: applications read what they wrote.
+  // oxlint-disable-next-line typescript/no-explicit-any -- kafkajs's own type: applications read their own fields.
   [key: string]: any;
 }
 

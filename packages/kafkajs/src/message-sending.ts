@@ -31,7 +31,7 @@ export type CodecName = (typeof CODECS)[number];
 export function codecOf(compression: CompressionTypes = CompressionTypes.None): CodecName {
   const codec = CODECS[compression];
   if (codec !== undefined) return codec;
-  throw new KafkaJSNonRetriableError(`There is no compression ${String(compression)}; see CompressionTypes`);
+  throw new KafkaJSNonRetriableError(`Unknown compression type ${String(compression)}; see CompressionTypes`);
 }
 
 /** @throws KafkaJSNonRetriableError */
@@ -39,10 +39,10 @@ export function acksOf(acks: number | undefined, idempotent: boolean): -1 | 0 | 
   if (acks === undefined || acks === null || acks === -1) return -1;
   if (idempotent)
     throw new KafkaJSNonRetriableError(
-      'An idempotent producer needs acks -1: with fewer acknowledgments nobody can say that a message was stored once',
+      'An idempotent producer requires acks -1, because exactly-once delivery needs acknowledgement ' + 'from all replicas',
     );
   if (acks === 0 || acks === 1) return acks;
-  throw new KafkaJSNonRetriableError(`acks is ${String(acks)}; it is -1, 1 or 0`);
+  throw new KafkaJSNonRetriableError(`acks must be -1, 1 or 0, but is ${String(acks)}`);
 }
 
 /** Validates a batch and merges entries for the same topic, in order. @throws KafkaJSNonRetriableError */
@@ -133,7 +133,7 @@ function recordsFor(
     const partition = partitioner({ topic, partitionMetadata, message });
     if (Number.isInteger(partition) && partition >= 0) return outgoingRecord(topic, message, partition, now);
     throw new KafkaJSNonRetriableError(
-      `The partitioner gave ${String(partition)} for topic "${topic}", which is no partition`,
+      `The partitioner returned the invalid partition ${String(partition)} for topic "${topic}"`,
     );
   });
 }

@@ -8,7 +8,7 @@ export type CompressionTypes = (typeof CompressionTypes)[keyof typeof Compressio
  *
  *     CompressionCodecs[CompressionTypes.Snappy] = SnappyCodec;   // harmless, but no longer needed
  */
-// oxlint-disable-next-line typescript/no-explicit-any -- kafkajs's own type: the codecs of its plug-ins have none.
+// oxlint-disable-next-line typescript/no-explicit-any -- kafkajs's own type: its codec plug-ins are untyped.
 export const CompressionCodecs: Record<number, () => any> = {};
 
 export const ConfigResourceTypes = { UNKNOWN: 0, TOPIC: 2, BROKER: 4, BROKER_LOGGER: 8 } as const;

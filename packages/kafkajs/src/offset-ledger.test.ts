@@ -6,8 +6,8 @@ import { OffsetLedger } from './offset-ledger.ts';
 const p0 = { topic: 't', partition: 0 };
 const p1 = { topic: 't', partition: 1 };
 
-describe('OffsetLedger', () => {
-  it('tells what is resolved and not committed', () => {
+describe('OffsetTracker', () => {
+  it('returns offsets that are resolved but not committed', () => {
     const ledger = new OffsetLedger(0);
     ledger.resolve(p0, 5);
     ledger.resolve(p1, 7);
@@ -17,7 +17,7 @@ describe('OffsetLedger', () => {
     assert.deepEqual(ledger.uncommitted([p0]), [{ ...p0, offset: 6 }]);
   });
 
-  it('an offset that was resolved while another was committed stays uncommitted', () => {
+  it('keeps an offset uncommitted if it was resolved during a commit', () => {
     const ledger = new OffsetLedger(0);
     ledger.resolve(p0, 5);
     const offsets = ledger.uncommitted();
@@ -26,7 +26,7 @@ describe('OffsetLedger', () => {
     assert.deepEqual(ledger.uncommitted(), [{ ...p0, offset: 6 }]);
   });
 
-  it('goes back after a seek', () => {
+  it('reports a lower offset after a seek', () => {
     const ledger = new OffsetLedger(0);
     ledger.resolve(p0, 5);
     ledger.committed(ledger.uncommitted(), 1);
@@ -34,7 +34,7 @@ describe('OffsetLedger', () => {
     assert.deepEqual(ledger.uncommitted(), [{ ...p0, offset: 2 }]);
   });
 
-  it('forgets a partition that was given up', () => {
+  it('drops a revoked partition', () => {
     const ledger = new OffsetLedger(0);
     ledger.resolve(p0, 5);
     ledger.forget([p0]);
@@ -42,7 +42,7 @@ describe('OffsetLedger', () => {
     assert.deepEqual(ledger.uncommitted(), []);
   });
 
-  it('is due after so many messages or so much time, whichever is asked for', () => {
+  it('is due after the configured message count or interval', () => {
     const ledger = new OffsetLedger(100);
     ledger.resolve(p0, 3, 3);
     assert.equal(ledger.due(null, null, 10_000), false);

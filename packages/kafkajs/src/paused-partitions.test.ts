@@ -5,14 +5,14 @@ import { KafkaJSNonRetriableError } from './errors.ts';
 import { checkSelections, PausedPartitions } from './paused-partitions.ts';
 
 describe('PausedPartitions', () => {
-  it('a topic without partitions means all of them, those to come too', () => {
+  it('pausing a topic pauses all its partitions, including future ones', () => {
     const paused = new PausedPartitions();
     paused.pause([{ topic: 'a' }]);
     assert.equal(paused.has('a', 99), true);
     assert.equal(paused.has('b', 0), false);
   });
 
-  it('the last word about a partition counts', () => {
+  it('the latest pause or resume of a partition wins', () => {
     const paused = new PausedPartitions();
     paused.pause([{ topic: 'a' }]);
     paused.resume([{ topic: 'a', partitions: [1] }]);
@@ -25,7 +25,7 @@ describe('PausedPartitions', () => {
     assert.deepEqual([paused.has('a', 0), paused.has('a', 2)], [false, true]);
   });
 
-  it('refuses what is no selection', () => {
+  it('rejects invalid selections', () => {
     assert.throws(() => checkSelections([{ topic: '' }]), KafkaJSNonRetriableError);
     assert.throws(
       () => checkSelections([{ topic: 'a', partitions: ['0' as never] }]),

@@ -4,7 +4,7 @@ import { it } from 'node:test';
 import { KafkaJSNonRetriableError } from './errors.ts';
 import { retryPause, retrySettings, wholeTime } from './retry.ts';
 
-it('pauses grow by the multiplier, vary by the factor and end at maxRetryTime', () => {
+it('backoff grows by the multiplier, has jitter and is capped at maxRetryTime', () => {
   const settings = retrySettings({ initialRetryTime: 100, multiplier: 3, factor: 0.1, maxRetryTime: 800 });
   const pauses = (random: number): number[] =>
     [1, 2, 3].map((failures) => retryPause(settings, failures, () => random));
@@ -12,12 +12,12 @@ it('pauses grow by the multiplier, vary by the factor and end at maxRetryTime', 
   assert.deepEqual(pauses(0), [90, 270, 800]);
 });
 
-it('later options win, and what makes no sense is refused', () => {
+it('later options override earlier ones, and invalid values are rejected', () => {
   assert.equal(retrySettings({ retries: 8 }, undefined, { retries: 2 }).retries, 2);
   assert.throws(() => retrySettings({ retries: -1 }), KafkaJSNonRetriableError);
 });
 
-it('the time for all tries is one time-out a try, and the pauses between them', () => {
+it('the total time is one timeout per attempt plus the backoffs', () => {
   const settings = retrySettings({ initialRetryTime: 100, multiplier: 2, factor: 0, retries: 2 });
   assert.equal(wholeTime(settings, 1_000), 3_300);
 });

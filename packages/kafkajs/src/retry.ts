@@ -44,7 +44,7 @@ export function retrySettings(...options: readonly (RetryOptions | undefined)[])
 
 function least(name: string, value: number): number {
   if (typeof value === 'number' && value >= 0) return value;
-  throw new KafkaJSNonRetriableError(`retry.${name} is ${String(value)}; it has to be a number of 0 or more`);
+  throw new KafkaJSNonRetriableError(`retry.${name} must be a non-negative number, but is ${String(value)}`);
 }
 
 /** Returns the backoff in ms after `failures` consecutive failures (at least 1). */

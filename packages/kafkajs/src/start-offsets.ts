@@ -19,7 +19,7 @@ export class StartOffsets {
   readonly #ledger: OffsetLedger;
   readonly #commit: () => Promise<void>;
   /** The first fetched offset of each partition. */
-  readonly #taken = new Map<string, number>();
+  readonly #firstOffsets = new Map<string, number>();
 
   constructor(consumer: BytesConsumer, ledger: OffsetLedger, commit: () => Promise<void>) {
     this.#consumer = consumer;
@@ -29,12 +29,12 @@ export class StartOffsets {
 
   taken(at: TopicPartition, offset: number): void {
     const key = keyOf(at);
-    if (!this.#taken.has(key)) this.#taken.set(key, offset);
+    if (!this.#firstOffsets.has(key)) this.#firstOffsets.set(key, offset);
   }
 
   /** Called after a revocation or a seek. */
   forget(partitions: readonly TopicPartition[]): void {
-    for (const at of partitions) this.#taken.delete(keyOf(at));
+    for (const at of partitions) this.#firstOffsets.delete(keyOf(at));
   }
 
   /**
@@ -60,7 +60,7 @@ export class StartOffsets {
   #isFound(at: TopicPartition): boolean {
     const key = keyOf(at);
     if (!this.#consumer.assignment.some((own) => keyOf(own) === key) || this.#ledger.has(at)) return true;
-    const start = this.#taken.get(key) ?? this.#consumer.position(at);
+    const start = this.#firstOffsets.get(key) ?? this.#consumer.position(at);
     if (start === undefined) return false;
     this.#ledger.resolve(at, start, 0);
     return true;

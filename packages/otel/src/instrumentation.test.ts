@@ -75,7 +75,7 @@ describe('instrumentation', () => {
   beforeEach(() => spans.reset());
   afterEach(() => stop());
 
-  it('makes a producer span of a send, and puts its context into the headers beside those of the record', async () => {
+  it('creates a producer span for a send and adds its context to the record\'s headers', async () => {
     start({ keys: true });
     const sent = sendContext();
     await send(sent);
@@ -100,7 +100,7 @@ describe('instrumentation', () => {
     assert.ok(decoder.decode(sent.headers[1]?.value ?? undefined).includes(span.spanContext().traceId));
   });
 
-  it('makes processing a child of the send, and runs the handler inside its span', async () => {
+  it('makes the process span a child of the send and runs the handler inside it', async () => {
     start();
     const sent = sendContext();
     await send(sent);
@@ -115,12 +115,12 @@ describe('instrumentation', () => {
     assert.equal(processing.kind, SpanKind.CONSUMER);
     assert.equal(processing.parentSpanContext?.spanId, sending?.spanContext().spanId);
     assert.equal(processing.attributes['messaging.consumer.group.name'], 'bills');
-    assert.equal(processing.attributes['kafka.message.key'], undefined, 'keys only when asked for');
+    assert.equal(processing.attributes['kafka.message.key'], undefined, 'keys are recorded only if enabled');
     assert.equal(processing.attributes['kafka.message.tombstone'], true);
     assert.equal(inside, processing.spanContext().spanId);
   });
 
-  it('links processing to the send where that is asked for', async () => {
+  it('links the process span to the send in link mode', async () => {
     start({ process: 'link' });
     const sent = sendContext();
     await send(sent);
@@ -130,7 +130,7 @@ describe('instrumentation', () => {
     assert.equal(processing?.links[0]?.context.spanId, sending?.spanContext().spanId);
   });
 
-  it('ends the span of a failure with its code', async () => {
+  it('records the error code on the span of a failed send', async () => {
     start();
     const failure = Object.assign(new Error('too large'), { code: 'MESSAGE_TOO_LARGE' });
     await assert.rejects(sendChannel.tracePromise(() => Promise.reject(failure), sendContext()));
@@ -140,7 +140,7 @@ describe('instrumentation', () => {
     assert.equal(span.events[0]?.name, 'exception');
   });
 
-  it('counts what was sent and fetched, and how long operations took', async () => {
+  it('records message counts and operation durations', async () => {
     start();
     await send(sendContext());
     await commitChannel.tracePromise(async () => {}, { clientId: 'billing', group: 'bills', offsets: [] });
@@ -169,7 +169,7 @@ describe('instrumentation', () => {
     assert.ok(names?.includes('send') && names.includes('commit'));
   });
 
-  it('is silent when it was stopped', async () => {
+  it('records nothing after it is stopped', async () => {
     start();
     stop();
     const sent = sendContext();

@@ -28,7 +28,7 @@ export function emitWrite(message: MessageSchema, struct: StructSchema, inSteps 
   const flexible = isFlexible(message, struct.versions);
   if (flexible !== false) {
     body.push(
-      `  ${chooseStatement(flexible, writeTags(message, struct, inSteps), 'refuseUnknownTags(m.unknownTaggedFields);')}`,
+      `  ${chooseStatement(flexible, writeTags(message, struct, inSteps), 'rejectUnknownTags(m.unknownTaggedFields);')}`,
     );
   }
   return functionText(`write${struct.typeName}`, `w: Writer, m: ${struct.typeName}`, ': void', body);
@@ -84,7 +84,7 @@ function writeStatement(
     const write = `write${type.struct.typeName}Field(w, ${value}, v, ${name});`;
     if (nullable === false) return write;
     if (nullable !== true)
-      throw new Error(`${message.name}.${field.name}: a struct is nullable in all its versions or none`);
+      throw new Error(`${message.name}.${field.name}: a struct must be nullable in all of its versions or in none`);
     // Kafka encodes a null struct differently in a tagged field.
     const absent = field.tag === null ? `w.int8(-1, ${name})` : 'w.uvarint(0)';
     return `if (${value} === null) { ${absent}; } else { w.int8(1, ${name}); ${write} }`;
@@ -95,7 +95,7 @@ function writeStatement(
     typeof type.element !== 'string'
       ? `write${type.element.typeName}Array(w, ${value}, v, ${name});`
       : inSteps && (type.element === 'string' || type.element === 'uuid')
-        ? `yield* writeElements(${value}, (some) => w.${type.element}Array(some, ${name}${compact}));`
+        ? `yield* writeElements(${value}, (chunk) => w.${type.element}Array(chunk, ${name}${compact}));`
         : `w.${type.element}Array(${value}, ${name}${compact});`;
   return `${length} ${isNullable(field) ? `if (${value} !== null) ${elements}` : elements}`;
 }

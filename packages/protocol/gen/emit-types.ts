@@ -37,7 +37,7 @@ export function emitInterface(message: MessageSchema, struct: StructSchema): str
   });
   if (struct.versions.to >= message.flexibleFrom) {
     lines.push(
-      '  /** Tagged fields that this schema does not know, when there are any. */',
+      '  /** Tagged fields that are not in this schema. Absent if there are none. */',
       '  unknownTaggedFields?: UnknownTaggedField[];',
     );
   }
@@ -62,7 +62,7 @@ export function emitNew(message: MessageSchema, struct: StructSchema): string {
     return `    ${field.name}: ${value},`;
   });
   return [
-    `/** A ${name} with the schema's defaults, and over them what \`init\` has. */`,
+    `/** Creates a ${name} from \`init\`, with schema defaults for omitted fields. */`,
     `export function new${name}(init: Partial<${name}> = {}): ${name} {`,
     `  const m: ${name} = {`,
     ...fields,
@@ -141,10 +141,10 @@ function versionNote(struct: StructSchema, field: FieldSchema): string {
   const { from, to } = field.versions;
   if (from !== struct.versions.from || to !== struct.versions.to) {
     notes.push(to === struct.versions.to ? `versions ${from}+` : versions(from, to));
-    notes.push(field.ignorable ? 'left out of others' : 'an error in others');
+    notes.push(field.ignorable ? 'omitted in other versions' : 'must have its default value in other versions');
   }
   if (isNullable(field) && field.nullable.from > from)
-    notes.push(`null from version ${field.nullable.from} on`);
+    notes.push(`nullable since version ${field.nullable.from}`);
   if (field.type.kind === 'primitive' && field.type.name === 'records')
     notes.push('record batches, not copied');
   const note = notes.join('; ');

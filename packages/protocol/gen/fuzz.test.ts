@@ -61,7 +61,7 @@ function randomBytes(random: RandomBelow, length: number): Buffer {
   return Buffer.from(Array.from({ length }, () => random(256)));
 }
 
-test('damaged and random bytes give a message or a DecodeError, nothing else', () => {
+test('decoding corrupt or random bytes returns a message or throws DecodeError', () => {
   let refused = 0;
   let accepted = 0;
   for (const under of codecs) {
@@ -74,10 +74,10 @@ test('damaged and random bytes give a message or a DecodeError, nothing else', (
       }
     }
   }
-  assert.ok(refused > 1000 && accepted > 1000, `${refused} refused, ${accepted} accepted`);
+  assert.ok(refused > 1000 && accepted > 1000, `${refused} rejected, ${accepted} accepted`);
 });
 
-test('every message cut short at every byte is refused', () => {
+test('rejects every message that is truncated at any byte', () => {
   for (const under of codecs) {
     const version = under.versions.at(-1)!;
     const bytes = encode(under, version, randomBelow(under.codec.name.length));
@@ -85,13 +85,13 @@ test('every message cut short at every byte is refused', () => {
       assert.equal(
         survives(under, bytes.subarray(0, end), version),
         false,
-        `${under.codec.name} cut at ${end}`,
+        `${under.codec.name} truncated at ${end}`,
       );
     }
   }
 });
 
-test('bytes that promise much are refused before memory is taken for it', () => {
+test('rejects huge declared lengths before allocating memory', () => {
   for (const under of codecs) {
     for (const version of under.versions) {
       for (const byte of [0x00, 0x01, 0x7f, 0xff]) survives(under, Buffer.alloc(300, byte), version);

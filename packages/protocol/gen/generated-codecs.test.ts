@@ -55,7 +55,7 @@ for (const under of codecs) {
   });
 }
 
-test('a value that the version cannot carry is refused exactly where the interpreter refuses it', () => {
+test('the codecs and the interpreter reject the same values for each version', () => {
   let refused = 0;
   for (const under of codecs) {
     for (const version of under.versions) {
@@ -72,10 +72,10 @@ test('a value that the version cannot carry is refused exactly where the interpr
       }
     }
   }
-  assert.ok(refused > 100, `${refused} refusals`);
+  assert.ok(refused > 100, `${refused} rejected`);
 });
 
-test('a new message has the schema defaults: it encodes as the interpreter writes them', async () => {
+test('a new message has the schema defaults', async () => {
   const { newFetchRequest } = await import('../src/generated/fetch.ts');
   const { newOffsetCommitRequest } = await import('../src/generated/offset-commit.ts');
   assert.deepEqual(

@@ -15,7 +15,7 @@ function finished<Result>(steps: Generator<undefined, Result>): { result: Result
   }
 }
 
-test('in steps a request is read, and a response written, as by its codec', async () => {
+test('incremental codecs produce the same result as the normal codecs', async () => {
   let compared = 0;
   for (const { message, codec, versions } of await generatedCodecs()) {
     const steps = await APIS_IN_STEPS[message.apiKey]?.();
@@ -46,7 +46,7 @@ test('in steps a request is read, and a response written, as by its codec', asyn
   assert.ok(compared > 1000);
 });
 
-test('a long message takes many steps, wherever in it the elements are', async () => {
+test('yields repeatedly for a large nested array', async () => {
   const partitions = Array.from({ length: 3000 }, (_, partitionIndex) => ({ partitionIndex, offset: 1 }));
   const writer = new Writer();
   deleteRecordsRequest.encode(writer, newDeleteRecordsRequest({ topics: [{ name: 't', partitions }] }), 2);

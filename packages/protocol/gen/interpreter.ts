@@ -51,7 +51,7 @@ function encodeStruct(
   const flexible = version >= message.flexibleFrom;
   const parts: Buffer[] = [];
   const tagged = [...((value['unknownTaggedFields'] ?? []) as Tagged[])];
-  if (!flexible && tagged.length > 0) throw new Error('unknown tagged fields in a version without');
+  if (!flexible && tagged.length > 0) throw new Error('unknown tagged fields in a non-flexible version');
   for (const field of struct.fields) {
     const item = value[field.name];
     if (!contains(field.versions, version)) {
@@ -157,7 +157,7 @@ interface Source {
 }
 
 function take(source: Source, length: number): Buffer {
-  if (length < 0 || source.at + length > source.bytes.length) throw new Error('out of bytes');
+  if (length < 0 || source.at + length > source.bytes.length) throw new Error('unexpected end of input');
   source.at += length;
   return source.bytes.subarray(source.at - length, source.at);
 }

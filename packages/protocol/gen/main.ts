@@ -25,8 +25,8 @@ const stale = [...wanted].filter(
 const orphans = [...present].filter((path) => !wanted.has(path));
 
 if (check) {
-  for (const [path] of stale) console.error(`src/generated/${path} is not what the schemas say: npm run gen`);
-  for (const path of orphans) console.error(`src/generated/${path} has no schema: npm run gen`);
+  for (const [path] of stale) console.error(`src/generated/${path} is out of date. Run npm run gen.`);
+  for (const path of orphans) console.error(`src/generated/${path} has no schema. Run npm run gen.`);
   process.exitCode = stale.length + orphans.length > 0 ? 1 : 0;
 } else {
   for (const [path, text] of stale) {
@@ -45,7 +45,7 @@ async function generate(): Promise<Map<string, string>> {
     if (schema.messages.length === 0) continue;
     files.set(`${path}.ts`, emitFile(path, schema));
     if (schema.kind === 'api' && schema.listeners.includes('broker'))
-      files.set(`in-steps/${path}.ts`, emitInSteps(path, schema));
+      files.set(`incremental/${path}.ts`, emitInSteps(path, schema));
   }
   files.set('apis.ts', emitApis(apiSchemas(schemas)));
   files.set('api-codecs.ts', emitApiCodecs(schemas));

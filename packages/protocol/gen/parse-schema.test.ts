@@ -27,7 +27,7 @@ function fields(text: string): FieldSchema[] {
   return schema.messages[0]!.root.fields;
 }
 
-test('a file becomes its messages, structs and fields', () => {
+test('parses a schema into messages, structs and fields', () => {
   const text = EXAMPLE.replace(/  part: Part\? .*\n/, '  part: Part?3+\n    x: bool\n');
   const api = parseSchema('example', text) as ApiSchema;
   assert.equal(api.note, 'Does a thing.');
@@ -49,7 +49,7 @@ test('a file becomes its messages, structs and fields', () => {
   assert.ok(owner!.type.kind === 'struct' && owner!.type.struct.fields[0]!.name === 'id');
 });
 
-test('structs of one name in one file get their message in front', () => {
+test('prefixes duplicate and reserved struct names with the message name', () => {
   const text = EXAMPLE.replace(/  part: Part\? .*\n/, '  part: Part?3+\n    x: bool\n');
   const { messages } = parseSchema('example', text);
   nameStructs(messages, new Set(['Owner']));
@@ -63,7 +63,7 @@ test('structs of one name in one file get their message in front', () => {
   ]);
 });
 
-test('what is not in the notation is refused with its line', () => {
+test('rejects invalid syntax and reports the line', () => {
   const mistakes: [string, RegExp][] = [
     ['  a int32', /x:2: not a field/],
     ['  a: Unknown', /no fields for Unknown/],

@@ -98,7 +98,7 @@ class Parser {
       if (trimmed === '' || trimmed.startsWith('#')) continue;
       const indent = raw.length - raw.trimStart().length;
       this.#lines.push({ number: index + 1, depth: indent / 2, text: trimmed });
-      if (indent % 2 !== 0) throw this.#error('indentation is two spaces a level', this.#lines.at(-1));
+      if (indent % 2 !== 0) throw this.#error('indentation must be two spaces per level', this.#lines.at(-1));
     }
     this.#note = notes.join('\n');
   }
@@ -294,7 +294,7 @@ class Parser {
     const to = match[2] === '+' ? outer.to : match[3] === undefined ? from : Number(match[3]);
     const range = intersect({ from, to }, outer);
     if (isEmptyRange(range) || range.from !== from || range.to !== to) {
-      throw this.#error('versions outside of what they stand in', line);
+      throw this.#error('versions outside the range of the parent', line);
     }
     return range;
   }

@@ -44,7 +44,7 @@ export function smallestElement(
     );
   const smallest = Math.min(...sizes);
   if (smallest === 0)
-    throw new Error(`${message.name}: an array of elements without bytes cannot be bounded`);
+    throw new Error(`${message.name}: cannot bound an array whose elements may be 0 bytes long`);
   return smallest;
 }
 

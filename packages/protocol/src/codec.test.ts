@@ -40,7 +40,7 @@ const produce = newProduceRequest({
   ],
 });
 
-test('a decode error tells message, version, path, reason and place', () => {
+test('a decode error includes the message name, version, path, reason and position', () => {
   const bytes = bytesOf(produceRequest, produce, 8);
   assert.throws(
     () => produceRequest.decode(new Reader(bytes, 0, bytes.length - 1), 8),
@@ -53,7 +53,7 @@ test('a decode error tells message, version, path, reason and place', () => {
   );
 });
 
-test('an encode error tells message, version, path and reason', () => {
+test('an encode error includes the message name, version, path and reason', () => {
   const broken = newProduceRequest({
     topicData: [newTopicProduceData({ partitionData: [newPartitionProduceData({ index: 0.5 })] })],
   });
@@ -62,18 +62,18 @@ test('an encode error tells message, version, path and reason', () => {
     (error) =>
       error instanceof EncodeError &&
       error.code === 'ERR_PROTOCOL_ENCODE' &&
-      error.message === 'ProduceRequest v9: topicData[0].partitionData[0].index: 0.5 is no int32',
+      error.message === 'ProduceRequest v9: topicData[0].partitionData[0].index: 0.5 is not a valid int32',
   );
 });
 
-test('a version outside of the range is refused both ways', () => {
+test('rejects an unsupported version in both encode and decode', () => {
   for (const version of [2, 14, Number.NaN]) {
     assert.throws(() => produceRequest.decode(new Reader(new Uint8Array(100)), version), DecodeError);
     assert.throws(() => bytesOf(produceRequest, produce, version), /versions 3 to 13 are supported/);
   }
 });
 
-test('an ignorable field is left out of a version that does not have it; another is refused', () => {
+test('omits an ignorable field and rejects a non-ignorable field that the version lacks', () => {
   const partition = newPartitionProduceResponse({ errorMessage: 'too large' });
   const response = newProduceResponse({
     responses: [newTopicProduceResponse({ partitionResponses: [partition] })],
@@ -87,7 +87,7 @@ test('an ignorable field is left out of a version that does not have it; another
   );
 });
 
-test('unknown tagged fields are kept between the known ones', () => {
+test('round-trips unknown tagged fields alongside known ones', () => {
   const request = newFetchRequest({
     clusterId: 'c',
     unknownTaggedFields: [{ tag: 7, bytes: Uint8Array.of(1, 2) }],
@@ -109,7 +109,7 @@ test('a message without unknown tagged fields has no such property', () => {
   assert.ok(!('unknownTaggedFields' in decoded));
 });
 
-test('a tagged field whose size is wrong is refused', () => {
+test('rejects a tagged field with a wrong size', () => {
   const request = newFetchRequest({
     topics: [newFetchTopic({ partitions: [newFetchPartition({ highWatermark: 5 })] })],
   });
@@ -119,7 +119,7 @@ test('a tagged field whose size is wrong is refused', () => {
   assert.throws(() => fetchRequest.decode(new Reader(bytes), 18), /highWatermark: tagged field ends at byte/);
 });
 
-test('the largest safe integer is the largest int64 on the wire', () => {
+test('encodes Number.MAX_SAFE_INTEGER as the maximum int64', () => {
   const request = newListOffsetsRequest({
     topics: [
       {
@@ -133,7 +133,7 @@ test('the largest safe integer is the largest int64 on the wire', () => {
   assert.deepEqual(listOffsetsRequest.decode(new Reader(bytes), 5), request);
 });
 
-test('defaults of one message are not those of another', () => {
+test('does not share default objects between messages', () => {
   const first = newFetchRequest();
   first.topics.push(newFetchTopic());
   first.replicaState.replicaId = 1;
@@ -141,7 +141,7 @@ test('defaults of one message are not those of another', () => {
   assert.equal(newFetchRequest().replicaState.replicaId, -1);
 });
 
-test('the codecs work where there is no Buffer', () => {
+test('works without the Buffer global', () => {
   const program = `
     delete globalThis.Buffer;
     const { Reader, Writer } = await import(${JSON.stringify(new URL('./index.ts', import.meta.url).href)});

@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { NATIVE_CRC_LOADED_FROM, crc32cEngine as nativeEngine } from './crc32c-native.ts';
 import { crc32cEngine as tableEngine } from './crc32c-table.ts';
 
-test('the native library is loaded by the first input that is long enough', () => {
+test('loads the native library only for the first large input', () => {
   const { cache } = createRequire(import.meta.url);
   const loaded = (): boolean => Object.keys(cache).some((path) => path.includes('@node-rs'));
   const long = new Uint8Array(NATIVE_CRC_LOADED_FROM).fill(7);

@@ -37,7 +37,7 @@ for (const [name, bytes, expected] of vectors) {
   });
 }
 
-test('both engines agree with the definition on any range of any bytes, in pieces too', () => {
+test('both engines match the reference for any byte range, including incremental computation', () => {
   const maxLength = NATIVE_CRC_MIN_SIZE * 4;
   fc.assert(
     fc.property(

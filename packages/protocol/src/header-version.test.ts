@@ -18,18 +18,18 @@ test('flexible versions have flexible headers', () => {
   );
 });
 
-test('ApiVersions is answered with header v0 always', () => {
+test('ApiVersions responses always use header v0', () => {
   for (const version of [0, 3, 4, 99]) assert.equal(responseHeaderVersion(ApiKey.ApiVersions, version), 0);
   assert.equal(requestHeaderVersion(ApiKey.ApiVersions, 3), 2);
 });
 
-test('an API that does not exist has the plain headers', () => {
+test('an unknown API key uses non-flexible headers', () => {
   for (const key of [-1, 95, 1.5, 32767]) {
     assert.deepEqual([requestHeaderVersion(key, 0), responseHeaderVersion(key, 0)], [1, 0]);
   }
 });
 
-test('the table holds the 95 APIs, each at its key', () => {
+test('lists all 95 APIs, indexed by key', () => {
   assert.equal(APIS.length, 95);
   for (const [key, api] of APIS.entries()) {
     assert.equal(api.key, key);

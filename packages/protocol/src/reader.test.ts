@@ -17,7 +17,7 @@ function refusal(read: () => unknown): DecodeError {
     assert.ok(error instanceof DecodeError);
     return error;
   }
-  return assert.fail('not refused');
+  return assert.fail('expected a DecodeError');
 }
 
 function written(write: (writer: Writer) => void): Reader {
@@ -26,7 +26,7 @@ function written(write: (writer: Writer) => void): Reader {
   return new Reader(writer.toBytes());
 }
 
-test('whatever is written is read again, up to the last byte', () => {
+test('round-trips every integer type and consumes all bytes', () => {
   const numbers = [
     ['int8', -(2 ** 7), 2 ** 7 - 1],
     ['int16', -(2 ** 15), 2 ** 15 - 1],
@@ -47,7 +47,7 @@ test('whatever is written is read again, up to the last byte', () => {
   }
 });
 
-test('strings of any length and script are read again, in both length forms', () => {
+test('round-trips arbitrary strings with both compact and non-compact lengths', () => {
   fc.assert(
     fc.property(fc.string({ unit: 'binary', maxLength: 300 }), (text) => {
       const well = text.toWellFormed();
@@ -66,12 +66,12 @@ test('strings of any length and script are read again, in both length forms', ()
   );
 });
 
-test('a byte order mark is part of the text', () => {
+test('preserves a byte order mark', () => {
   const bytes = written((writer) => writer.string('\ufefftopic', 's'));
   assert.equal(bytes.string('s'), '\ufefftopic');
 });
 
-test('an int64 beyond the safe integers becomes the nearest of them, and their ends the ends of an int64', () => {
+test('clamps int64 to safe integers and encodes the safe limits as the int64 limits', () => {
   const most = [0x7f, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff];
   const least = [0x80, 0, 0, 0, 0, 0, 0, 0];
   assert.equal(reader(0, 0x20, 0, 0, 0, 0, 0, 1).int64('offset'), Number.MAX_SAFE_INTEGER);
@@ -85,7 +85,7 @@ test('an int64 beyond the safe integers becomes the nearest of them, and their e
   assert.deepEqual([...ends.bytes], [...most, ...least]);
 });
 
-test('a read beyond the end names the field, and what was missing', () => {
+test('reports the field and the missing bytes when reading past the end', () => {
   assert.equal(
     refusal(() => reader(1, 2, 3).int32('leaderId')).message,
     'leaderId: 3 bytes left, 4 needed (at byte 0)',
@@ -107,7 +107,7 @@ test('a read beyond the end names the field, and what was missing', () => {
   assert.throws(() => reader(0, 0, 0, 9, 1).byteString('records'), DecodeError);
 });
 
-test('the part given is the limit, not the bytes behind it', () => {
+test('does not read past the given end position', () => {
   const part = new Reader(Uint8Array.from([0, 0, 0, 7, 9]), 1, 4);
   assert.throws(() => part.int32('x'), DecodeError);
   assert.equal(part.int16('x'), 0);
@@ -116,7 +116,7 @@ test('the part given is the limit, not the bytes behind it', () => {
   assert.throws(() => new Reader(new Uint8Array(2), 1, 3), RangeError);
 });
 
-test('an array length that the bytes left cannot hold is refused', () => {
+test('rejects an array length that the remaining bytes cannot hold', () => {
   assert.equal(reader(0, 0, 0, 2, 1, 1, 1, 1).arrayLength('topics', 2), 2);
   const error = refusal(() => reader(0, 0, 0, 3, 1, 1, 1, 1).arrayLength('topics', 2));
   assert.equal(error.message, 'topics: 3 elements of at least 2 bytes, but 4 bytes left (at byte 4)');
@@ -124,7 +124,7 @@ test('an array length that the bytes left cannot hold is refused', () => {
   assert.throws(() => reader(0xff, 0xff, 0xff, 0xff, 0x0f).compactArrayLength('topics', 1), DecodeError);
 });
 
-test('one reader gives out a limited number of elements, nested arrays included', () => {
+test('limits the total number of elements, including nested arrays', () => {
   const bytes = Uint8Array.from([4, 4, 0, 0, 0, 0, 0, 0]);
   const limited = new Reader(bytes, 0, bytes.length, 5);
   assert.equal(limited.compactArrayLength('outer', 1), 3);
@@ -133,12 +133,12 @@ test('one reader gives out a limited number of elements, nested arrays included'
   assert.match(refusal(() => tags.unknownTags()).message, /more array elements/);
 });
 
-test('null is refused where a value is required, and lengths below it everywhere', () => {
+test('rejects null for a required value and any length below -1', () => {
   const none = [0xff, 0xff, 0xff, 0xff];
   const below = [0xff, 0xff, 0xff, 0xfe];
   assert.match(refusal(() => reader(...none).arrayLength('a', 1)).message, /^a: null/);
   assert.equal(reader(...none).nullableArrayLength('a', 1), -1);
-  assert.match(refusal(() => reader(...below).nullableArrayLength('a', 1)).message, /^a: a length of -2/);
+  assert.match(refusal(() => reader(...below).nullableArrayLength('a', 1)).message, /^a: invalid length -2/);
   assert.throws(() => reader(...none).byteString('b'), DecodeError);
   assert.equal(reader(...none).nullableByteString('b'), null);
   assert.throws(() => reader(...below).nullableByteString('b'), DecodeError);
@@ -150,23 +150,23 @@ test('null is refused where a value is required, and lengths below it everywhere
   assert.throws(() => reader(0).compactArrayLength('c', 1), DecodeError);
 });
 
-test('a varint of more than 32 bits is refused', () => {
+test('rejects a varint of more than 32 bits', () => {
   assert.equal(reader(0xff, 0xff, 0xff, 0xff, 0x0f).uvarint('n'), 2 ** 32 - 1);
   assert.throws(() => reader(0xff, 0xff, 0xff, 0xff, 0x10).uvarint('n'), DecodeError);
   assert.throws(() => reader(0x80, 0x80, 0x80, 0x80, 0x80, 0x00).uvarint('n'), DecodeError);
 });
 
-test('a string longer than the protocol has is refused', () => {
+test('rejects a string above the protocol limit', () => {
   const bytes = written((writer) => writer.compactByteString(new Uint8Array(MAX_STRING_LENGTH + 1), 'b'));
   assert.match(refusal(() => bytes.compactString('s')).message, /more than 32767/);
 });
 
-test('a string that could not be written again is refused: bytes that are no UTF-8 become three each', () => {
+test('rejects invalid UTF-8 that would exceed the string limit when re-encoded', () => {
   const garbage = (length: number): Reader =>
     written((writer) => writer.compactByteString(new Uint8Array(length).fill(0xff), 'b'));
   const most = Math.floor(MAX_STRING_LENGTH / 3);
   new Writer().string(garbage(most).compactString('s'), 's');
-  assert.match(refusal(() => garbage(most + 1).compactString('s')).message, /no UTF-8/);
+  assert.match(refusal(() => garbage(most + 1).compactString('s')).message, /invalid UTF-8/);
 });
 
 test('bytes are views, not copies', () => {

@@ -55,7 +55,7 @@ export class Reader {
     maxElements: number = DEFAULT_MAX_ELEMENTS,
   ) {
     if (!(start >= 0 && start <= end && end <= bytes.length)) {
-      throw new RangeError(`reader of ${start} to ${end} over ${bytes.length} bytes`);
+      throw new RangeError(`range ${start} to ${end} is outside the ${bytes.length} input bytes`);
     }
     this.bytes = bytes;
     this.position = start;
@@ -373,7 +373,7 @@ export class Reader {
         return value;
       }
     }
-    throw new DecodeError(field, 'an unsigned varint of more than 32 bits', start);
+    throw new DecodeError(field, 'an unsigned varint exceeds 32 bits', start);
   }
 
   #text(length: number, field: string): string {
@@ -389,7 +389,7 @@ export class Reader {
     if (length * 3 > MAX_STRING_LENGTH && utf8Length(text) > MAX_STRING_LENGTH)
       throw new DecodeError(
         field,
-        `a string that is no UTF-8, and as such more than ${MAX_STRING_LENGTH} bytes`,
+        `a string with invalid UTF-8 that expands to more than ${MAX_STRING_LENGTH} bytes`,
         at,
       );
     return text;
@@ -432,6 +432,6 @@ export class Reader {
   }
 
   #negative(field: string, length: number, lengthSize: number): never {
-    throw new DecodeError(field, `a length of ${length}`, this.position - lengthSize);
+    throw new DecodeError(field, `invalid length ${length}`, this.position - lengthSize);
   }
 }

@@ -11,14 +11,14 @@ for (const [version, headerVersion] of [
   [0, 1],
   [4, 2],
 ] as const) {
-  test(`a frame in version ${version} has its length, header version ${headerVersion} and the message`, () => {
-    const frame = requestFrame(heartbeatRequest, message, version, 7, 'somebody');
+  test(`a version ${version} frame contains the length, a v${headerVersion} header and the message`, () => {
+    const frame = requestFrame(heartbeatRequest, message, version, 7, 'test-client');
     const reader = new Reader(frame);
     assert.equal(reader.int32('length'), frame.length - 4);
     const header = requestHeader.decode(reader, headerVersion);
     assert.deepEqual(
       [header.requestApiKey, header.requestApiVersion, header.correlationId, header.clientId],
-      [heartbeatRequest.apiKey, version, 7, 'somebody'],
+      [heartbeatRequest.apiKey, version, 7, 'test-client'],
     );
     assert.equal(heartbeatRequest.decode(reader, version).groupId, 'readers');
     assert.equal(reader.remaining, 0);

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { decodeUtf8, encodeUtf8, utf8Length } from './text.ts';
 
-test('text is coded as the platform does it, whatever the class of the bytes', () => {
+test('matches the platform encoder and decoder for both Buffer and Uint8Array', () => {
   fc.assert(
     fc.property(fc.string({ unit: 'binary', maxLength: 40 }), (text) => {
       const bytes = new Uint8Array(3 * text.length + 2);
@@ -16,6 +16,6 @@ test('text is coded as the platform does it, whatever the class of the bytes', (
   );
 });
 
-test('bytes that are no UTF-8 become replacement characters', () => {
+test('decodes invalid UTF-8 to replacement characters', () => {
   assert.equal(decodeUtf8(Uint8Array.of(0x61, 0xff, 0x62), 0, 3), 'a\ufffdb');
 });

@@ -3,13 +3,13 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { isZeroUuid, uuidEquals, uuidFromString, uuidToString, ZERO_UUID } from './uuid.ts';
 
-test('uuids are written as Kafka does', () => {
+test('formats a UUID as base64url, as Kafka does', () => {
   const bytes = Uint8Array.from({ length: 16 }, (_, i) => i * 17);
   assert.equal(uuidToString(bytes), Buffer.from(bytes).toString('base64url'));
   assert.equal(uuidToString(ZERO_UUID), 'AAAAAAAAAAAAAAAAAAAAAA');
 });
 
-test('every uuid is read again from its text', () => {
+test('round-trips every UUID through its text form', () => {
   fc.assert(
     fc.property(fc.uint8Array({ minLength: 16, maxLength: 16 }), (uuid) => {
       const text = uuidToString(uuid);
@@ -19,7 +19,7 @@ test('every uuid is read again from its text', () => {
   );
 });
 
-test('only uuids are read', () => {
+test('rejects malformed UUIDs', () => {
   for (const text of [
     '',
     'AAAA',
@@ -33,7 +33,7 @@ test('only uuids are read', () => {
   assert.throws(() => uuidToString(new Uint8Array(15)), RangeError);
 });
 
-test('zero means none', () => {
+test('recognizes the zero UUID', () => {
   assert.ok(isZeroUuid(new Uint8Array(16)));
   assert.ok(!isZeroUuid(Uint8Array.from({ length: 16 }, (_, i) => (i === 15 ? 1 : 0))));
   assert.ok(!uuidEquals(ZERO_UUID, new Uint8Array(16).fill(1)));

@@ -4,7 +4,7 @@ import { EncodeError } from './protocol-error.ts';
 import { Reader } from './reader.ts';
 import { SPLICE_FROM, Writer } from './writer.ts';
 
-test('large bytes are passed on by reference, between chunks of what was written', () => {
+test('passes large byte fields by reference as separate chunks', () => {
   const records = new Uint8Array(SPLICE_FROM).fill(7);
   const writer = new Writer();
   writer.int16(1, 'a');
@@ -18,13 +18,13 @@ test('large bytes are passed on by reference, between chunks of what was written
   assert.deepEqual([...chunks[2]!], [0, 2]);
 });
 
-test('small bytes are copied', () => {
+test('copies small byte fields', () => {
   const writer = new Writer(1);
   writer.byteString(new Uint8Array(SPLICE_FROM - 1), 'records');
   assert.equal(writer.finish().length, 1);
 });
 
-test('the output in one piece is that of the chunks', () => {
+test('toBytes() equals the concatenated chunks', () => {
   const write = (writer: Writer): Writer => {
     for (let i = 0; i < 5; i++) writer.byteString(new Uint8Array(SPLICE_FROM * (i % 2) + 3).fill(i), 'b');
     return writer;
@@ -33,7 +33,7 @@ test('the output in one piece is that of the chunks', () => {
   assert.equal(new Writer().toBytes().length, 0);
 });
 
-test('a size can be put in afterwards, in whichever chunk it is', () => {
+test('patches an int32 in any chunk', () => {
   const writer = new Writer(4);
   writer.int32(0, 'size');
   writer.byteString(new Uint8Array(SPLICE_FROM), 'records');
@@ -47,7 +47,7 @@ test('a size can be put in afterwards, in whichever chunk it is', () => {
   assert.equal(reader.int32('late'), -2);
 });
 
-test('a tagged field gets its size in front, however long the size is', () => {
+test('prefixes a tagged field with its size for any varint length', () => {
   for (const length of [0, 1, 126, 127, 128, 5000, 20_000]) {
     const writer = new Writer(1);
     writer.int8(9, 'before');
@@ -80,17 +80,17 @@ test('unknown tagged fields are written in ascending order', () => {
   assert.deepEqual([...writer.toBytes()], [2, 4, 1, 2, 9, 1, 1]);
 });
 
-test('a value that does not fit its type is refused by name', () => {
+test('rejects a value that does not fit its type and names the field', () => {
   const writer = new Writer();
   const refused: [() => void, RegExp][] = [
-    [() => writer.int8(128, 'f'), /^f: 128 is no int8/],
-    [() => writer.int16(1.5, 'f'), /is no int16/],
-    [() => writer.uint16(-1, 'f'), /is no uint16/],
-    [() => writer.int32(2 ** 31, 'f'), /is no int32/],
-    [() => writer.int32(Number.NaN, 'f'), /is no int32/],
-    [() => writer.uint32(-1, 'f'), /is no uint32/],
-    [() => writer.int64(2 ** 53, 'f'), /is no safe integer/],
-    [() => writer.bits64(2n ** 63n, 'f'), /is no bigint of 64 bits/],
+    [() => writer.int8(128, 'f'), /^f: 128 is not a valid int8/],
+    [() => writer.int16(1.5, 'f'), /is not a valid int16/],
+    [() => writer.uint16(-1, 'f'), /is not a valid uint16/],
+    [() => writer.int32(2 ** 31, 'f'), /is not a valid int32/],
+    [() => writer.int32(Number.NaN, 'f'), /is not a valid int32/],
+    [() => writer.uint32(-1, 'f'), /is not a valid uint32/],
+    [() => writer.int64(2 ** 53, 'f'), /is not a valid safe integer/],
+    [() => writer.bits64(2n ** 63n, 'f'), /is not a valid 64-bit bigint/],
     [() => writer.uuid(new Uint8Array(15), 'f'), /a uuid of 15 bytes/],
     [() => writer.string(null, 'f'), /^f: null/],
     [() => writer.string('x'.repeat(32_768), 'f'), /a string of 32768 bytes/],
@@ -103,7 +103,7 @@ test('a value that does not fit its type is refused by name', () => {
   }
 });
 
-test('the message of an error is cut to what a string can carry; any other text is refused', () => {
+test('truncates an oversized error message but rejects other oversized strings', () => {
   const long = '\u20ac'.repeat(40_000);
   for (const write of ['string', 'nullableString', 'compactString', 'compactNullableString'] as const) {
     const writer = new Writer();

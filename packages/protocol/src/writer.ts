@@ -145,7 +145,7 @@ export class Writer {
 
   bits64(value: bigint, field: string): void {
     if (typeof value !== 'bigint' || BigInt.asIntN(64, value) !== value)
-      throw outOfRange(value, 'bigint of 64 bits', field);
+      throw outOfRange(value, '64-bit bigint', field);
     this.#reserve(8);
     this.#put32(Number(value >> 32n));
     this.#put32(Number(value & 0xffff_ffffn));
@@ -345,7 +345,7 @@ export class Writer {
   #charge(array: readonly unknown[], field: string): void {
     this.#elementsLeft -= array.length;
     if (this.#elementsLeft < 0)
-      throw new TooManyElements(field, 'more array elements than are written at once', this.length);
+      throw new TooManyElements(field, 'more array elements than can be written synchronously', this.length);
   }
 
   #appendAll(value: Uint8Array | readonly Uint8Array[]): void {
@@ -455,11 +455,11 @@ function cutMessage(value: string, field: string): string {
 }
 
 function isNull(field: string): EncodeError {
-  return new EncodeError(field, 'null, which this version cannot carry');
+  return new EncodeError(field, 'null is not allowed in this version');
 }
 
 function outOfRange(value: unknown, type: string, field: string): EncodeError {
-  return new EncodeError(field, `${String(value)} is no ${type}`);
+  return new EncodeError(field, `${String(value)} is not a valid ${type}`);
 }
 
 function lengthOf(value: Uint8Array | readonly Uint8Array[]): number {

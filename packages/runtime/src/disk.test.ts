@@ -13,7 +13,7 @@ import { type Disk, DiskError, type DiskErrorCode, type DiskFile } from './disk.
 import { NodeDisk } from './node/node-disk.ts';
 import { SimulatedDisk } from './simulated/simulated-disk.ts';
 
-describe('the Node disk', () => {
+describe('NodeDisk', () => {
   let folder = '';
   before(async () => {
     folder = await mkdtemp(join(tmpdir(), 'moldau-disk-'));
@@ -22,7 +22,7 @@ describe('the Node disk', () => {
   conformance(new NodeDisk(), () => folder);
 });
 
-describe('the simulated disk', () => {
+describe('SimulatedDisk', () => {
   const disk = new SimulatedDisk();
   before(() => disk.makeDirectory('/data/disk'));
   conformance(disk, () => '/data/disk');
@@ -43,7 +43,7 @@ function conformance(disk: Disk, folder: () => string): void {
   };
 
   describe('a file', () => {
-    it('is empty when created, and gives back what was written', () =>
+    it('is empty when created and returns the written bytes', () =>
       withFile(async (file) => {
         assert.equal(await file.size(), 0);
         assert.equal(await file.read(new Uint8Array(4), 0), 0);
@@ -52,7 +52,7 @@ function conformance(disk: Disk, folder: () => string): void {
         assert.deepEqual(await content(file), [1, 2, 3, 4, 5, 6]);
       }));
 
-    it('shows zeros in a hole, and what there is when a read ends behind the end', () =>
+    it('reads holes as zeros and returns a short read at the end of the file', () =>
       withFile(async (file) => {
         await file.write([bytes(7)], 3);
         const target = new Uint8Array(8).fill(9);
@@ -61,7 +61,7 @@ function conformance(disk: Disk, folder: () => string): void {
         assert.equal(await file.read(target, 100), 0);
       }));
 
-    it('takes more buffers in one write than one system call does', () =>
+    it('writes more buffers than one writev call accepts', () =>
       withFile(async (file) => {
         const buffers = Array.from({ length: 2500 }, (_, at) => bytes(at & 255, at >> 8));
         await file.writeDurably(buffers, 0);
@@ -71,14 +71,14 @@ function conformance(disk: Disk, folder: () => string): void {
         );
       }));
 
-    it('writes nothing when given nothing', () =>
+    it('does not grow on an empty write', () =>
       withFile(async (file) => {
         await file.write([], 10);
         await file.writeDurably([bytes()], 10);
         assert.equal(await file.size(), 0);
       }));
 
-    it('is cut off and extended by truncate, with zeros', () =>
+    it('shrinks on truncate, and fills with zeros when truncate extends it', () =>
       withFile(async (file) => {
         await file.write([bytes(1, 2, 3, 4)], 0);
         await file.truncate(2);
@@ -86,7 +86,7 @@ function conformance(disk: Disk, folder: () => string): void {
         assert.deepEqual(await content(file), [1, 2, 0, 0]);
       }));
 
-    it('is grown by allocate, which changes no byte that is there', () =>
+    it('grows on allocate without changing existing bytes', () =>
       withFile(async (file) => {
         await file.write([bytes(1, 2, 3)], 0);
         await file.allocate(2);
@@ -97,7 +97,7 @@ function conformance(disk: Disk, folder: () => string): void {
         await file.sync();
       }));
 
-    it('finishes what is on its way when closed, and refuses what comes later', () =>
+    it('completes pending writes on close and rejects later calls', () =>
       withFile(async (file, path) => {
         const writes = [0, 1, 2, 3].map((at) => file.write([bytes(at + 1)], at));
         await file.close();
@@ -109,7 +109,7 @@ function conformance(disk: Disk, folder: () => string): void {
         await again.close();
       }));
 
-    it('opened for reading cannot be written', () =>
+    it('rejects writes when opened read-only', () =>
       withFile(async (_, path) => {
         const file = await disk.open(path, { mode: 'read' });
         await rejects(file.write([bytes(1)], 0), 'OTHER', /Cannot write/);
@@ -117,14 +117,14 @@ function conformance(disk: Disk, folder: () => string): void {
         await file.close();
       }));
 
-    it('must exist unless it is to be created', async () => {
+    it('must exist unless opened in create mode', async () => {
       const path = fresh();
       await rejects(disk.open(path, { mode: 'read' }), 'NOT_FOUND', /Cannot open/);
       await rejects(disk.open(path, { mode: 'write' }), 'NOT_FOUND', /Cannot open/);
       await rejects(disk.open(`${path}/within`, { mode: 'create' }), 'NOT_FOUND', /Cannot open/);
     });
 
-    it('that was renamed or removed is still the same file to who has it open', () =>
+    it('stays usable through an open handle after it is renamed or removed', () =>
       withFile(async (file, path) => {
         await disk.rename(path, `${path}-moved`);
         await file.writeDurably([bytes(1)], 0);
@@ -161,7 +161,7 @@ function conformance(disk: Disk, folder: () => string): void {
   });
 
   describe('folders', () => {
-    it('are made with their parents, and listed', async () => {
+    it('are created with their parents and can be listed', async () => {
       const path = fresh();
       await disk.makeDirectory(`${path}/a/b`);
       await disk.makeDirectory(`${path}/a/b`);
@@ -177,7 +177,7 @@ function conformance(disk: Disk, folder: () => string): void {
       await rejects(disk.list(`${path}/none`), 'NOT_FOUND', /Cannot list/);
     });
 
-    it('know what exists', async () => {
+    it('report whether a path exists', async () => {
       const path = fresh();
       assert.equal(await disk.exists(path), false);
       await disk.makeDirectory(path);
@@ -185,14 +185,14 @@ function conformance(disk: Disk, folder: () => string): void {
       assert.equal(await disk.exists(`${path}/none/at/all`), false);
     });
 
-    it('are synced, if they are there', async () => {
+    it('can be synced only if they exist', async () => {
       const path = fresh();
       await disk.makeDirectory(path);
       await disk.syncDirectory(path);
       await rejects(disk.syncDirectory(`${path}/none`), 'NOT_FOUND', /Cannot/);
     });
 
-    it('let a file take the place of another, and a folder move with what is in it', async () => {
+    it('support renaming over a file and renaming a directory with its contents', async () => {
       const path = fresh();
       await disk.makeDirectory(`${path}/from/deep`);
       await write(`${path}/from/deep/old`, 1);
@@ -208,7 +208,7 @@ function conformance(disk: Disk, folder: () => string): void {
       await rejects(disk.rename(`${path}/to`, `${path}/to/deep/inside`), 'OTHER', /Cannot rename/);
     });
 
-    it('are removed with all that is in them; a file alone; and removing nothing is fine', async () => {
+    it('support removing a file, a tree and a missing path', async () => {
       const path = fresh();
       await disk.makeDirectory(`${path}/a/b`);
       await write(`${path}/a/b/file`, 1);
@@ -223,7 +223,7 @@ function conformance(disk: Disk, folder: () => string): void {
     });
   });
 
-  it('gives a file a second name: the same bytes, until both names are gone', async () => {
+  it('creates a hard link that shares the bytes and outlives the original name', async () => {
     const path = fresh();
     await write(`${path}-one`, 1);
     await disk.link(`${path}-one`, `${path}-two`);
@@ -239,12 +239,12 @@ function conformance(disk: Disk, folder: () => string): void {
     await other.close();
   });
 
-  it('keeps a lock from being taken while it is shared, and shares none that is held', async () => {
+  it('makes shared and exclusive locks exclude each other', async () => {
     const path = fresh();
     await rejects(disk.lockShared(path), 'NOT_FOUND', /Cannot/);
     await (await disk.lock(path)).release();
     const reader = await disk.lockShared(path);
-    assert.equal(await disk.exists(`${path}.owner`), false, 'nothing is written');
+    assert.equal(await disk.exists(`${path}.owner`), false, 'a shared lock must not write an owner file');
     await rejects(disk.lock(path), 'LOCKED', /holds it/);
     await reader.release();
     const owner = await disk.lock(path);
@@ -252,12 +252,12 @@ function conformance(disk: Disk, folder: () => string): void {
     await owner.release();
   });
 
-  it('tells the space', async () => {
+  it('reports free and total space', async () => {
     const { free, total } = await disk.space(folder());
     assert.ok(free > 0 && free <= total, `${free} of ${total}`);
   });
 
-  it('gives a lock to one at a time', async () => {
+  it('grants an exclusive lock to one holder at a time', async () => {
     const path = fresh();
     const lock = await disk.lock(path);
     await rejects(disk.lock(path), 'LOCKED', /another process .* holds it/);

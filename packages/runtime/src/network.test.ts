@@ -14,12 +14,12 @@ import { testAuthority } from './testing/test-certificates.ts';
 /** Runs `work` to completion. For the simulated network, this drives the scheduler. */
 type Run = <T>(work: Promise<T>) => Promise<T>;
 
-describe('the Node network', () => {
+describe('NodeNetwork', () => {
   conformance(() => ({ network: new NodeNetwork(), run: (work) => work }));
 });
 
 const authority = testAuthority();
-describe('the Node network through TLS', { skip: authority === undefined && 'needs openssl' }, () => {
+describe('NodeNetwork over TLS', { skip: authority === undefined && 'needs openssl' }, () => {
   const context = createSecureContext(authority?.sign('/CN=server') ?? {});
   const network = new NodeNetwork();
   const secured: Network = {
@@ -31,7 +31,7 @@ describe('the Node network through TLS', { skip: authority === undefined && 'nee
   conformance(() => ({ network: secured, run: (work) => work }), true);
 });
 
-describe('the simulated network', () => {
+describe('SimulatedNetwork', () => {
   let seed = 0;
   conformance(() => {
     const scheduler = SimulatedScheduler.fromSeed(seed++);
@@ -128,7 +128,7 @@ function conformance(world: () => { network: Network; run: Run }, shakesHands = 
     );
   };
 
-  it('carries bytes both ways, in order, however they were written', () =>
+  it('delivers bytes in order in both directions, regardless of write boundaries', () =>
     withPair(async ({ client, server, atClient, atServer }) => {
       client.write([Buffer.from('a'), Buffer.from(''), Buffer.from('bc')]);
       client.write([Buffer.from('def')]);
@@ -143,7 +143,7 @@ function conformance(world: () => { network: Network; run: Run }, shakesHands = 
       );
     }));
 
-  it('puts what comes into the room that the handler has for it, as far as it goes', () =>
+  it('reads into the buffer that the handler supplies until it is full', () =>
     withPair(async ({ client, atServer }) => {
       const room = new Uint8Array(3000);
       const sent = Buffer.from(Array.from({ length: 5000 }, (_, at) => at % 251));
@@ -164,7 +164,7 @@ function conformance(world: () => { network: Network; run: Run }, shakesHands = 
       assert.ok(Buffer.from(room).equals(sent.subarray(0, room.length)));
     }));
 
-  it('copies nothing that fits into the room', () =>
+  it('reads directly into the supplied buffer when the data fits', () =>
     withPair(async ({ client, atServer }) => {
       const room = new Uint8Array(10);
       atServer.room = () => room;
@@ -175,7 +175,7 @@ function conformance(world: () => { network: Network; run: Run }, shakesHands = 
       assert.equal(room[0], 2);
     }));
 
-  it('knows both ends', () =>
+  it('reports the local and remote addresses', () =>
     withPair(async ({ client, server }) => {
       assert.equal(client.remote.host, '127.0.0.1');
       assert.ok(client.local.port > 0);
@@ -184,7 +184,7 @@ function conformance(world: () => { network: Network; run: Run }, shakesHands = 
       await Promise.resolve();
     }));
 
-  it('holds the sender back while the receiver pauses, and drains when it goes on', () =>
+  it('applies backpressure while the receiver is paused and drains after it resumes', () =>
     withPair(async ({ client, server, atClient, atServer }) => {
       server.pause();
       const chunk = Buffer.alloc(1 << 20, 7);
@@ -203,7 +203,7 @@ function conformance(world: () => { network: Network; run: Run }, shakesHands = 
       assert.deepEqual([client.unsent, atServer.length], [0, total]);
     }));
 
-  it('stops handing out data from the call of pause on', () =>
+  it('delivers no data after pause()', () =>
     withPair(async ({ client, server, atClient, atServer }) => {
       atServer.onData = () => server.pause();
       client.write([Buffer.alloc(300_000, 1)]);
@@ -218,7 +218,7 @@ function conformance(world: () => { network: Network; run: Run }, shakesHands = 
       await atServer.until((end) => end.length === 300_000);
     }));
 
-  it('hands out all that was sent before the end, in order, to who pauses again and again', () =>
+  it('delivers all data in order before closing when the receiver pauses repeatedly', () =>
     withPair(async ({ client, server, atClient, atServer }) => {
       // Wait for the final handshake messages. Otherwise they would arrive at a closed socket.
       server.write([Buffer.from('x')]);
@@ -235,7 +235,7 @@ function conformance(world: () => { network: Network; run: Run }, shakesHands = 
       assert.ok(atServer.bytes.equals(sent));
     }));
 
-  it('sends what was written before it ends, and closes both ends in order', () =>
+  it('flushes queued bytes on end() and closes both ends without an error', () =>
     withPair(async ({ client, server, atClient, atServer }) => {
       const large = Buffer.alloc(1_000_000, 3);
       server.write([large]);
@@ -248,7 +248,7 @@ function conformance(world: () => { network: Network; run: Run }, shakesHands = 
       assert.equal(client.write([Buffer.from('too late')]), false);
     }));
 
-  it('hands out nothing more after end', () =>
+  it('delivers no data after end()', () =>
     withPair(async ({ client, server, atServer }) => {
       server.pause();
       client.write([Buffer.alloc(100_000)]);
@@ -257,7 +257,7 @@ function conformance(world: () => { network: Network; run: Run }, shakesHands = 
       assert.equal(atServer.length, 0);
     }));
 
-  it('ends at once when destroyed, with the reason given', () =>
+  it('discards unsent bytes on destroy() and reports the given error', () =>
     withPair(async ({ client, atClient, atServer }) => {
       const reason = new Error('enough');
       client.write([Buffer.alloc(10_000_000)]);
@@ -269,7 +269,7 @@ function conformance(world: () => { network: Network; run: Run }, shakesHands = 
       assert.ok(atServer.length < 10_000_000);
     }));
 
-  it('refuses a connection that accept does not want', async () => {
+  it('closes a connection when accept returns undefined', async () => {
     const { network, run } = world();
     const atClient = new Recorder();
     await run(
@@ -284,7 +284,7 @@ function conformance(world: () => { network: Network; run: Run }, shakesHands = 
     assert.equal(atClient.length, 0);
   });
 
-  it('says why nobody answers, and why it cannot listen', async () => {
+  it('fails with EADDRINUSE for a bound port and ECONNREFUSED for a closed port', async () => {
     const { network, run } = world();
     await run(
       (async () => {
@@ -323,7 +323,7 @@ function conformance(world: () => { network: Network; run: Run }, shakesHands = 
     );
   });
 
-  it('serves many connections at once, each with its own bytes', async () => {
+  it('keeps the data of concurrent connections separate', async () => {
     const { network, run } = world();
     await run(
       (async () => {

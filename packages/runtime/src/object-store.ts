@@ -84,5 +84,5 @@ const INVALID_KEY = /[\p{Cc}\p{Cs}\\]|(?:^|\/)\.{0,2}(?:\/|$)/u;
 /** Asserts that every store accepts the key. A caller that builds a key from external data must check it first. */
 export function assertObjectKey(key: string): void {
   const valid = Buffer.byteLength(key) <= MAX_KEY_BYTES && !INVALID_KEY.test(key);
-  assert(valid, `${JSON.stringify(key)} is no key for an object`);
+  assert(valid, `${JSON.stringify(key)} is not a valid object key`);
 }

@@ -28,6 +28,6 @@ export async function createTopic({ services }: Broker, name: string, topic: New
   const context = { settings, random, validateOnly: false };
   const [made] = await services.metadata.propose((image) => createTopics(image, [asked], context));
   if (made === undefined || made.errorCode !== 0)
-    throw new Error(`topic ${name} cannot be made: ${made?.errorMessage ?? `error ${made?.errorCode}`}`);
+    throw new Error(`cannot create topic ${name}: ${made?.errorMessage ?? `error ${made?.errorCode}`}`);
   await services.partitions.settled();
 }

@@ -42,7 +42,7 @@ function world() {
 }
 
 describe('a fault', () => {
-  it('meets the requests of its API, as often as it says', () => {
+  it('applies to the given number of requests of its API', () => {
     const { faults, send, handled } = world();
     const fault = faults.refuse({ api: 'Heartbeat', error: 'REBALANCE_IN_PROGRESS', times: 2 });
     const code = (answer: unknown): unknown => (answer as { errorCode?: number }).errorCode ?? answer;
@@ -52,7 +52,7 @@ describe('a fault', () => {
     assert.equal(handled(), 2);
   });
 
-  it('meets only the topic, client and broker that it names', () => {
+  it('applies only to the given topic, client and broker', () => {
     const { faults, send } = world();
     faults.cut({ api: 'Produce', topic: 'orders', times: Infinity });
     faults.cut({ api: 'Metadata', clientId: 'other' });
@@ -63,14 +63,14 @@ describe('a fault', () => {
     assert.deepEqual([send('Heartbeat'), send('Heartbeat', {}, { brokerId: 2 })], ['handled', 'cut']);
   });
 
-  it('knows topics by their id', () => {
+  it('matches topics that are identified by id', () => {
     const { faults, send } = world();
     faults.cut({ topic: 'by-id' });
     const topics = [newMetadataRequestTopic({ name: null, topicId: new Uint8Array(16).fill(7) })];
     assert.equal(send('Metadata', newMetadataRequest({ topics })), 'cut');
   });
 
-  it('comes after those that were ordered before it, and not once it is cleared', () => {
+  it('applies after older faults, and not after it is cleared', () => {
     const { faults, send } = world();
     faults.cut();
     const second = faults.cut();
@@ -82,13 +82,13 @@ describe('a fault', () => {
     assert.equal(send('Metadata'), 'handled');
   });
 
-  it('leaves alone what brokers ask of each other', () => {
+  it('does not affect requests between brokers', () => {
     const { faults, send } = world();
     faults.cut();
     assert.equal(send('WriteTxnMarkers', {}, { fromBroker: true }), 'handled');
   });
 
-  it('makes the answer late, not the handling', async () => {
+  it('delays the response but not the handling', async () => {
     const { clock, faults, send, handled } = world();
     faults.delay({ api: 'Metadata', ms: 100 });
     let answered = false;
@@ -104,14 +104,14 @@ describe('a fault', () => {
     assert.equal(await answer, 'handled');
   });
 
-  it('loses the answer of a request that has been handled', async () => {
+  it('drops the response of a handled request', async () => {
     const { faults, send, handled } = world();
     faults.cut({ after: 'response' });
-    await assert.rejects(send('Metadata') as Promise<unknown>, /cuts the connection/);
+    await assert.rejects(send('Metadata') as Promise<unknown>, /closed by an injected fault/);
     assert.equal(handled(), 1);
   });
 
-  it('is refused when it cannot be', () => {
+  it('throws on invalid options', () => {
     const { faults } = world();
     assert.throws(() => faults.refuse({ api: 'Produce', error: 'NO_SUCH' as ErrorName }), /NO_SUCH/);
     assert.throws(() => faults.refuse({ api: 'Vote' as 'Produce', error: 'CORRUPT_MESSAGE' }), /Vote/);
@@ -128,7 +128,7 @@ describe('a client of a broker with faults', () => {
     return SimulatedClient.connect(network, { host, port: Number(port) });
   };
 
-  it('is refused, and nothing has happened', async () => {
+  it('gets the injected error, and the request has no effect', async () => {
     await using broker = await startBroker({ topics: { orders: 1 } });
     const client = await connect(broker);
     broker.faults.refuse({ api: 'Produce', topic: 'orders', error: 'NOT_LEADER_OR_FOLLOWER' });
@@ -144,7 +144,7 @@ describe('a client of a broker with faults', () => {
     client.disconnect();
   });
 
-  it('is cut off before its request is handled, or after', async () => {
+  it('is disconnected before or after its request is handled', async () => {
     await using broker = await startBroker({ topics: { orders: 1 } });
     for (const [after, value] of [
       ['request', 'lost'],

@@ -73,9 +73,9 @@ class OrderedFault implements Fault {
 
   constructor(match: FaultMatch, effect: Effect) {
     const { times = 1, api } = match;
-    if (!(times >= 1)) throw new RangeError(`a fault happens at least once, not ${times} times`);
+    if (!(times >= 1)) throw new RangeError(`times must be at least 1, but is ${times}`);
     if (api !== undefined && !Object.hasOwn(ApiKey, api))
-      throw new TypeError(`Kafka has no API of the name ${api}`);
+      throw new TypeError(`unknown Kafka API ${api}`);
     this.match = match;
     this.effect = effect;
     this.#left = times;
@@ -118,9 +118,9 @@ export class Faults {
    * @throws TypeError if the API cannot be rejected or the error name is unknown
    */
   refuse(refusal: Refusal): Fault {
-    if (!isRefusable(refusal.api)) throw new TypeError(`how ${String(refusal.api)} refuses is not known`);
+    if (!isRefusable(refusal.api)) throw new TypeError(`faults.reject() does not support the API ${String(refusal.api)}`);
     const errorCode = ErrorCode[refusal.error];
-    if (errorCode === undefined) throw new TypeError(`Kafka has no error of the name ${refusal.error}`);
+    if (errorCode === undefined) throw new TypeError(`unknown Kafka error ${refusal.error}`);
     return this.#order(refusal, { kind: 'refuse', api: refusal.api, errorCode });
   }
 
@@ -130,7 +130,7 @@ export class Faults {
    * @throws RangeError if `ms` is negative
    */
   delay(delay: Delay): Fault {
-    if (!(delay.ms >= 0)) throw new RangeError(`an answer cannot be late by ${delay.ms} ms`);
+    if (!(delay.ms >= 0)) throw new RangeError(`the delay must not be negative, but is ${delay.ms} ms`);
     return this.#order(delay, { kind: 'delay', ms: delay.ms });
   }
 
@@ -193,4 +193,4 @@ async function handledAndLost(answer: unknown): Promise<never> {
 }
 
 /** Throwing this error closes the connection. */
-const broken = (): Error => new BadRequest('a fault of the test cuts the connection');
+const broken = (): Error => new BadRequest('connection closed by an injected fault');

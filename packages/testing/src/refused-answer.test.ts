@@ -88,10 +88,10 @@ function asSent(codec: Codec<unknown>, message: unknown, version: number): unkno
   return codec.decode(new Reader(bytes, 0, bytes.length), version);
 }
 
-describe('the answer of a refused request', () => {
+describe('the error response', () => {
   for (const { name, lowestVersion, highestVersion } of APIS) {
     if (!isRefusable(name)) continue;
-    it(`of ${name} says the error in every version`, async () => {
+    it(`for ${name} carries the error code in every version`, async () => {
       const file = name.replaceAll(/(?<=[a-z])(?=[A-Z])/g, '-').toLowerCase();
       const generated = (await import(`@moldau/protocol/generated/${file}.ts`)) as Generated;
       const codec = generated[`${name[0]?.toLowerCase()}${name.slice(1)}Response`] as Codec<unknown>;
@@ -102,7 +102,7 @@ describe('the answer of a refused request', () => {
           .flat()
           .map((init) => asSent(requestCodec, create(init), version))
           .find((sent) => sent !== undefined);
-        assert(request !== undefined, `version ${version} of the request can be written`);
+        assert(request !== undefined, `version ${version} of the request can be encoded`);
         const answer = refusedAnswer(name, ErrorCode.UNKNOWN_SERVER_ERROR, request);
         const writer = new Writer();
         codec.encode(writer, answer, version);
@@ -113,11 +113,11 @@ describe('the answer of a refused request', () => {
     });
   }
 
-  it('of Produce without acknowledgement is none', () => {
+  it('for Produce with acks=0 is omitted', () => {
     assert.equal(refusedAnswer('Produce', 1, newProduceRequest({ acks: 0 })), undefined);
   });
 
-  it('of Produce names every partition that was asked for', () => {
+  it('for Produce lists every requested partition', () => {
     const partitionData = [3, 5].map((index) => newPartitionProduceData({ index }));
     const topicData = [newTopicProduceData({ name: 't', partitionData })];
     const { responses } = refusedAnswer(
@@ -135,7 +135,7 @@ describe('the answer of a refused request', () => {
     );
   });
 
-  it('of Fetch is about the session where the error is', () => {
+  it('for Fetch puts session errors at the top level', () => {
     const request = newFetchRequest({ sessionId: 9, topics: [newFetchTopic({ topic: 't' })] });
     const asked = (code: number) => refusedAnswer('Fetch', code, request) as FetchResponse;
     assert.deepEqual(

@@ -22,8 +22,8 @@ function connect(broker: TestBroker, index = 0): Promise<SimulatedClient> {
   return SimulatedClient.connect(network, { host, port: Number(port) });
 }
 
-describe('a broker for tests', () => {
-  it('serves topics that were asked for, over a port of this machine', async () => {
+describe('the test broker', () => {
+  it('serves the requested topics on a local port', async () => {
     await using broker = await startBroker({ topics: { orders: 2 } });
     const client = await connect(broker);
     await produce(client, 'orders', batchOf(['a', 'b']));
@@ -35,7 +35,7 @@ describe('a broker for tests', () => {
   });
 
   for (const how of ['stop', 'kill', 'power-cut'] as const) {
-    it(`keeps what it acknowledged over a ${how}, and its ports`, async () => {
+    it(`keeps acknowledged data and its ports across a ${how}`, async () => {
       await using broker = await startBroker({ topics: { orders: 1 } });
       const before = broker.brokers;
       const first = await connect(broker);
@@ -52,7 +52,7 @@ describe('a broker for tests', () => {
     });
   }
 
-  it('cuts off who connects while it is down', async () => {
+  it('closes new connections while it is stopped', async () => {
     await using broker = await startBroker({ topics: { orders: 1 } });
     await broker.stop();
     const client = await connect(broker);
@@ -60,13 +60,13 @@ describe('a broker for tests', () => {
     await broker.start();
   });
 
-  it('refuses settings that the broker does not take', async () => {
+  it('rejects invalid configs', async () => {
     await assert.rejects(startBroker({ settings: { 'num.partitions': 'many' } }), /num\.partitions/);
   });
 });
 
-describe('its clock', () => {
-  it('ends the session of a member that has not been heard of, at once', async () => {
+describe('the test broker\'s clock', () => {
+  it('expires a member\'s session when advanced past its timeout', async () => {
     await using broker = await startBroker({ clock: 'manual' });
     const client = await connect(broker);
     const member = await joinAlone(client, 'g');
@@ -76,14 +76,14 @@ describe('its clock', () => {
     client.disconnect();
   });
 
-  it('stands still when it is manual, and goes forward by what it is told', async () => {
+  it('in manual mode moves only by the advanced amount', async () => {
     await using broker = await startBroker({ clock: 'manual' });
     const before = broker.clock.now();
     await broker.clock.advance(1500);
     assert.equal(broker.clock.now(), before + 1500);
   });
 
-  it('lets retention begin', async () => {
+  it('triggers retention when advanced', async () => {
     const configs = { 'retention.ms': 60_000 };
     await using broker = await startBroker({ clock: 'manual', topics: { orders: { configs } } });
     const client = await connect(broker);
@@ -97,8 +97,8 @@ describe('its clock', () => {
   });
 });
 
-describe('its network', () => {
-  it('stands still and goes on without losing anything', async () => {
+describe('the test broker\'s network', () => {
+  it('pauses and resumes without losing data', async () => {
     await using broker = await startBroker({ topics: { orders: 1 } });
     const client = await connect(broker);
     broker.pauseNetwork();
@@ -124,7 +124,7 @@ describe('its network', () => {
 });
 
 describe('several brokers', () => {
-  it('hand a partition from one to another', async () => {
+  it('move a partition\'s leadership', async () => {
     await using broker = await startBroker({ brokers: 3, topics: { orders: 1 } });
     const clients = await Promise.all([0, 1, 2].map((index) => connect(broker, index)));
     const [first] = clients as [SimulatedClient];
@@ -138,7 +138,7 @@ describe('several brokers', () => {
     for (const client of clients) client.disconnect();
   });
 
-  it('hand the coordination of a group on, with its offsets', async () => {
+  it('move a group\'s coordinator and keep its offsets', async () => {
     await using broker = await startBroker({ brokers: 3, topics: { orders: 1 } });
     const clients = await Promise.all([0, 1, 2].map((index) => connect(broker, index)));
     const [first] = clients as [SimulatedClient];
@@ -157,7 +157,7 @@ describe('several brokers', () => {
     for (const client of clients) client.disconnect();
   });
 
-  it('a list of topics is refused: only an object names them', async () => {
+  it('rejects an array of topics', async () => {
     await assert.rejects(startBroker({ topics: ['orders'] as never }), /by name/);
   });
 });

@@ -128,7 +128,7 @@ export class TestBroker {
   /** Starts the broker again with the same data and ports. */
   async start(): Promise<void> {
     assert(this.#closed === undefined, 'the broker has been closed');
-    assert(this.#run === undefined, 'the broker runs already');
+    assert(this.#run === undefined, 'the broker is already running');
     const clock = this.#clock.forProcess();
     const running = await startBrokers({
       runtime: { clock, random: new NodeRandom(), disk: this.#disk, network: this.#network, readUrl },
@@ -155,7 +155,7 @@ export class TestBroker {
   /** Shuts the broker down and keeps its data. Until `start`, new connections are closed immediately. */
   async stop(how: Ending = 'stop'): Promise<void> {
     const run = this.#run;
-    assert(run !== undefined, 'the broker does not run');
+    assert(run !== undefined, 'the broker is not running');
     this.#run = undefined;
     if (how === 'stop') await run.running.stop();
     run.clock.kill();
@@ -236,7 +236,7 @@ export class TestBroker {
   }
 
   get #all(): readonly Broker[] {
-    assert(this.#run !== undefined, 'the broker does not run');
+    assert(this.#run !== undefined, 'the broker is not running');
     return this.#run.running.brokers;
   }
 
@@ -264,7 +264,7 @@ function settingsOf(own: NonNullable<StartBrokerOptions['settings']>): BrokerSet
 export async function startBroker(options: StartBrokerOptions = {}): Promise<TestBroker> {
   // A JavaScript caller could pass an array, which would create topics named 0, 1, …
   if (Array.isArray(options.topics))
-    throw new TypeError('`topics` is an object of topics by name, such as { orders: 3 }, not a list');
+    throw new TypeError('`topics` must be an object that lists topics by name, such as { orders: 3 }, not an array');
   const broker = new TestBroker(options);
   try {
     await broker.start();

@@ -65,12 +65,12 @@ export class TestNetwork implements Network {
   /** Pauses all current and future connections until `resume`. */
   pause(): void {
     this.#paused = true;
-    for (const link of this.#links) link.still(true);
+    for (const link of this.#links) link.setFrozen(true);
   }
 
   resume(): void {
     this.#paused = false;
-    for (const link of this.#links) link.still(false);
+    for (const link of this.#links) link.setFrozen(false);
   }
 
   /** Closes all connections. */
@@ -109,7 +109,7 @@ export class TestNetwork implements Network {
     if (handler === undefined) return undefined;
     link.handler = handler;
     this.#links.add(link);
-    if (this.#paused) link.still(true);
+    if (this.#paused) link.setFrozen(true);
     return link;
   }
 }
@@ -155,7 +155,7 @@ class PausableConnection implements Connection, ConnectionHandler {
     return held + this.#connection.unsent;
   }
 
-  still(still: boolean): void {
+  setFrozen(still: boolean): void {
     if (still === this.#still || this.#closed) return;
     this.#still = still;
     if (still) {

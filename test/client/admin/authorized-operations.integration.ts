@@ -10,7 +10,7 @@ import { eventually } from './eventually.ts';
 const on = adminUnderTest();
 const asked = { authorizedOperations: true };
 
-test('topics, groups and the cluster tell what the asking user may do (KIP-430)', async (t) => {
+test('topic, group and cluster descriptions include authorized operations (KIP-430)', async (t) => {
   if (await skipWithout(t, on.under.brokers, { DescribeCluster: 0 })) return;
   const topic = on.under.uniqueName('admin-rights');
   const group = on.under.uniqueName('admin-rights-group');
@@ -27,12 +27,12 @@ test('topics, groups and the cluster tell what the asking user may do (KIP-430)'
     assert.ok((await on.admin.groups.describe(group, asked)).authorizedOperations?.includes('read'));
   });
   assert.ok((await on.admin.cluster.describe(asked)).authorizedOperations?.includes('alter'));
-  assert.equal((await on.admin.topics.describe(topic)).authorizedOperations, undefined, 'nobody asked');
+  assert.equal((await on.admin.topics.describe(topic)).authorizedOperations, undefined, 'operations were not requested');
   await on.admin.groups.delete(group);
   await on.admin.topics.delete(topic);
 });
 
-test('a fenced producer cannot go on, and what it had open is aborted', async (t) => {
+test('fencing a producer aborts its open transaction and fails it permanently', async (t) => {
   if (await skipWithout(t, on.under.brokers, { DescribeTransactions: 0 })) return;
   const topic = on.under.uniqueName('admin-fence');
   const transactionalId = on.under.uniqueName('admin-fence-id');
@@ -51,7 +51,7 @@ test('a fenced producer cannot go on, and what it had open is aborted', async (t
     assert.notEqual((await on.admin.transactions.describe(transactionalId)).state, 'Ongoing');
     const committed = { topic, partition: 0, at: 'latest' } as const;
     const { offset } = await on.admin.offsets.list(committed, { isolation: 'read_committed' });
-    assert.equal(offset, 2, 'the record and the marker that aborts it');
+    assert.equal(offset, 2, 'one record and its abort marker');
   });
   await on.admin.topics.delete(topic);
 });

@@ -13,14 +13,14 @@ import { skipWithout } from '../skip-without.ts';
 
 const on = adminUnderTest();
 
-test('the cluster', async () => {
+test('describes the cluster', async () => {
   const described = await on.admin.cluster.describe();
   assert.ok(described.clusterId);
   assert.ok(described.brokers.length > 0);
   assert.ok(described.brokers.every(({ fenced }) => !fenced));
 });
 
-test('features and the quorum that agrees on them', async (t) => {
+test('describes features and the metadata quorum', async (t) => {
   if (await skipWithout(t, on.under.brokers, { DescribeQuorum: 0, UpdateFeatures: 1 })) return;
   const features = await on.admin.cluster.features();
   assert.ok(features.some(({ name, level }) => name === 'metadata.version' && level > 0));
@@ -32,7 +32,7 @@ test('features and the quorum that agrees on them', async (t) => {
   );
 });
 
-test('log directories tell where a topic lies', async () => {
+test('log directories list the replicas of a topic', async () => {
   const topic = on.under.uniqueName('admin-place');
   await on.admin.topics.create({ topic, partitions: 2 });
   const described = await on.admin.topics.describe(topic);
@@ -45,13 +45,13 @@ test('log directories tell where a topic lies', async () => {
   await on.admin.topics.delete(topic);
 });
 
-test('elections and reassignments', async (t) => {
+test('handles an election that is not needed and a reassignment that is not in progress', async (t) => {
   if (await skipWithout(t, on.under.brokers, { ElectLeaders: 0, AlterPartitionReassignments: 0 })) return;
   const topic = on.under.uniqueName('admin-place');
   await on.admin.topics.create({ topic, partitions: 2 });
   await on.admin.topics.describe(topic);
   const elected = await on.admin.reassignments.electLeaders('preferred', [{ topic, partition: 0 }]);
-  assert.deepEqual([...elected], [], 'the leader is the preferred one already');
+  assert.deepEqual([...elected], [], 'the preferred replica is already the leader');
   assert.deepEqual(await on.admin.reassignments.list({ partitions: [{ topic, partition: 0 }] }), []);
   await assert.rejects(on.admin.reassignments.alter({ topic, partition: 0, replicas: null }), {
     code: 'NO_REASSIGNMENT_IN_PROGRESS',
@@ -59,7 +59,7 @@ test('elections and reassignments', async (t) => {
   await on.admin.topics.delete(topic);
 });
 
-test('transactions are listed and described; one that does not exist cannot be aborted', async (t) => {
+test('lists and describes transactions and rejects aborting a nonexistent one', async (t) => {
   if (await skipWithout(t, on.under.brokers, { ListTransactions: 0, DescribeTransactions: 0 })) return;
   const transactionalId = on.under.uniqueName('admin-tx');
   const topic = on.under.uniqueName('admin-tx-topic');
@@ -81,7 +81,7 @@ test('transactions are listed and described; one that does not exist cannot be a
   } while (code !== 0);
   const listed = await on.admin.transactions.list({ states: ['Empty'] });
   assert.ok(listed.some((one) => one.transactionalId === transactionalId && one.state === 'Empty'));
-  const described = await on.admin.transactions.describe([transactionalId, on.under.uniqueName('nobody')]);
+  const described = await on.admin.transactions.describe([transactionalId, on.under.uniqueName('unknown')]);
   assert.equal(described.values[0]?.timeout, 20_000);
   assert.equal(described.errors[0]?.code, 'TRANSACTIONAL_ID_NOT_FOUND');
   await assert.rejects(on.admin.transactions.list({ states: ['NoSuch'] }), { code: 'INVALID_ARGUMENT' });

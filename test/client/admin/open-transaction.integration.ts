@@ -26,7 +26,7 @@ import { skipWithout } from '../skip-without.ts';
 
 const on = adminUnderTest();
 
-test('lag ends where the open transaction begins', async () => {
+test('read_committed lag stops at the start of an open transaction', async () => {
   const topic = on.under.uniqueName('admin-open-tx');
   const transactionalId = on.under.uniqueName('admin-open-tx-id');
   const group = on.under.uniqueName('admin-open-tx-group');
@@ -42,7 +42,7 @@ test('lag ends where the open transaction begins', async () => {
   await on.admin.topics.delete(topic);
 });
 
-test('an open transaction is described, and ended with a marker', async (t) => {
+test('describes an open transaction and aborts it with a marker', async (t) => {
   if (await skipWithout(t, on.under.brokers, { DescribeTransactions: 0, DescribeProducers: 0 })) return;
   const topic = on.under.uniqueName('admin-open-tx');
   const transactionalId = on.under.uniqueName('admin-open-tx-id');
@@ -58,7 +58,7 @@ test('an open transaction is described, and ended with a marker', async (t) => {
   assert.deepEqual(
     await on.admin.transactions.findHanging({ topics: [topic], olderThan: 0 }),
     [],
-    'its coordinator knows it: it does not hang',
+    'a transaction that its coordinator tracks is not hanging',
   );
   await on.admin.transactions.abort({ topic, partition: 0, startOffset: 0 });
   await eventually(async () => assert.equal((await on.admin.groups.lag(group)).partitions[0]?.end, 3));

@@ -51,7 +51,7 @@ test('quotas are set, described and removed', async (t) => {
   await eventually(async () => assert.deepEqual(await on.admin.quotas.describe({ user }), []));
 });
 
-test('access rules are created, found and deleted', async (t) => {
+test('ACLs are created, listed and deleted', async (t) => {
   const resourceName = on.under.uniqueName('guarded');
   const acl = {
     resourceType: 'topic',
@@ -81,7 +81,7 @@ test('access rules are created, found and deleted', async (t) => {
   await eventually(async () => assert.deepEqual(await on.admin.acls.list({ resourceName }), []));
 });
 
-test('a delegation token takes SASL', async () => {
+test('creating a delegation token fails without SASL', async () => {
   await assert.rejects(on.admin.tokens.create(), (error: KafkaError) => {
     assert.ok(
       [

@@ -16,7 +16,7 @@ const on = adminUnderTest();
 const WITH_CONFIG_TYPES = 3;
 
 describe('topics', () => {
-  test('are created, described, listed, grown and deleted', async () => {
+  test('are created, described, listed, expanded and deleted', async () => {
     const name = on.under.uniqueName('admin-topic');
     const made = await on.admin.topics.create({
       topic: name,
@@ -49,7 +49,7 @@ describe('topics', () => {
     await eventually(() => assert.rejects(on.admin.topics.describe({ id }), { code: 'UNKNOWN_TOPIC_ID' }));
   });
 
-  test('of several each has its own result', async () => {
+  test('each get their own result in a batch call', async () => {
     const good = on.under.uniqueName('admin-topic');
     const results = await on.admin.topics.create(
       [good, { topic: 'no good', partitions: 1 }, { topic: good }].slice(0, 2),
@@ -62,13 +62,13 @@ describe('topics', () => {
     await on.admin.topics.delete([good]);
   });
 
-  test('validateOnly makes nothing', async () => {
+  test('are not created with validateOnly', async () => {
     const name = on.under.uniqueName('admin-topic');
     await on.admin.topics.create({ topic: name }, { validateOnly: true });
     await assert.rejects(on.admin.topics.describe(name), { code: 'UNKNOWN_TOPIC_OR_PARTITION' });
   });
 
-  test('apply plans, does, and finds nothing more to do', async () => {
+  test('are planned and reconciled idempotently by apply', async () => {
     const name = on.under.uniqueName('admin-apply');
     const declared = [{ topic: name, partitions: 2, configs: { 'retention.ms': 1_000_000 } }];
     const dry = await on.admin.topics.apply(declared, { dryRun: true });
@@ -105,7 +105,7 @@ describe('topics', () => {
 });
 
 describe('settings', () => {
-  test('of a topic are set, added to, taken from and removed', async () => {
+  test('of a topic support set, append and remove', async () => {
     const name = on.under.uniqueName('admin-configs');
     await on.admin.topics.create(name);
     const resource = { type: 'topic' as const, name };
@@ -138,7 +138,7 @@ describe('settings', () => {
     await on.admin.topics.delete(name);
   });
 
-  test('of a broker come from that broker', async () => {
+  test('of a broker are fetched from that broker', async () => {
     await on.cluster.refreshMetadata('test');
     const [id] = on.cluster.image.brokers.keys();
     const found = await on.admin.configs.describe({ type: 'broker', name: String(id) });
@@ -147,7 +147,7 @@ describe('settings', () => {
 });
 
 describe('groups', () => {
-  test('offsets, lag, seek, export and delete', async () => {
+  test('support lag, seek, export and delete', async () => {
     const topic = on.under.uniqueName('admin-lag');
     const group = on.under.uniqueName('admin-group');
     await on.admin.topics.create({ topic, partitions: 2 });
@@ -178,19 +178,19 @@ describe('groups', () => {
     assert.deepEqual([described.state, described.members], ['Empty', []]);
     assert.ok((await on.admin.groups.list()).some((listed) => listed.group === group));
     await on.admin.groups.delete(group);
-    const gone = await on.admin.groups.describe([group, on.under.uniqueName('nobody')]);
+    const gone = await on.admin.groups.describe([group, on.under.uniqueName('unknown')]);
     assert.deepEqual(
       gone.errors.map(({ code }) => code),
       ['GROUP_ID_NOT_FOUND', 'GROUP_ID_NOT_FOUND'],
     );
-    const several = await on.admin.groups.committed([group, on.under.uniqueName('nobody')]);
+    const several = await on.admin.groups.committed([group, on.under.uniqueName('unknown')]);
     assert.deepEqual(several.values, [[], []]);
     await assert.rejects(on.admin.groups.lag(group), { code: 'GROUP_ID_NOT_FOUND' });
     await on.admin.topics.delete(topic);
   });
 });
 
-test('single offsets of a group are deleted', async (t) => {
+test('deletes the committed offset of a single partition', async (t) => {
   if (await skipWithout(t, on.under.brokers, { OffsetDelete: 0 })) return;
   const topic = on.under.uniqueName('admin-forget');
   const group = on.under.uniqueName('admin-forget-group');
@@ -204,7 +204,7 @@ test('single offsets of a group are deleted', async (t) => {
   await on.admin.topics.delete(topic);
 });
 
-test('a group with members keeps its offsets; members can be removed', async () => {
+test('rejects offset changes while a group has members, and removes the members', async () => {
   const topic = on.under.uniqueName('admin-active');
   const group = on.under.uniqueName('admin-active-group');
   await on.admin.topics.create({ topic, partitions: 1 });
@@ -231,17 +231,17 @@ test('a group with members keeps its offsets; members can be removed', async () 
   );
   await assert.rejects(on.admin.groups.seek(group, 'earliest'), {
     code: 'NON_EMPTY_GROUP',
-    message: /1 member.*stop its consumers/,
+    message: /1 member.*Stop its consumers/,
   });
   assert.equal(
     (await on.admin.groups.seek(group, 'earliest', { dryRun: true })).length,
     1,
-    'a plan is always told',
+    'a dry run works on a non-empty group',
   );
   const refused = await on.admin.groups.alterOffsets(group, [{ topic, partition: 0, offset: 0 }]);
   // Brokers before Kafka 2.4 check the group state first.
   assert.match(refused.errors[0]?.code ?? '', /^(UNKNOWN_MEMBER_ID|REBALANCE_IN_PROGRESS)$/);
-  assert.match(refused.errors[0]?.message ?? '', /stop its consumers/);
+  assert.match(refused.errors[0]?.message ?? '', /Stop its consumers/);
   await assert.rejects(on.admin.groups.delete(group), { code: 'NON_EMPTY_GROUP', group });
   (await on.admin.groups.removeMembers(group, 'all')).orThrow();
   assert.deepEqual((await on.admin.groups.describe(group)).members, []);
@@ -249,7 +249,7 @@ test('a group with members keeps its offsets; members can be removed', async () 
   await on.admin.topics.delete(topic);
 });
 
-test('offsets of missing topics are errors of their own', async () => {
+test('listing offsets reports an unknown topic as a per-item error', async () => {
   const topic = on.under.uniqueName('admin-offsets');
   await on.admin.topics.create(topic);
   const results = await on.admin.offsets.list([

@@ -27,6 +27,6 @@ tokenTests(scene);
 groupTests(scene);
 lostNodesTests(scene);
 
-scene.test('no method was left out', async ({ admin }) => {
+scene.test('every admin method has been called', async ({ admin }) => {
   assert.deepEqual(scene.called.missing(admin), []);
 });

@@ -43,7 +43,7 @@ after(async () => {
   rmSync(data, { recursive: true, force: true });
 });
 
-test('consume --exit gives what is whole, names the partition, and ends', () => {
+test('consume --exit prints the intact records, names the corrupt partition and exits', () => {
   assert.deepEqual([first.status, first.out], [1, 'whole\n']);
   assert.match(first.err, /^moldau: .*KAFKA_STORAGE_ERROR.*orders-0.*\n.*moldau doctor/m);
 });
@@ -51,21 +51,21 @@ test('consume --exit gives what is whole, names the partition, and ends', () => 
 // The partition returns a retriable error, so a command that kept retrying would run into this long timeout.
 const PATIENT = ['--timeout', '10m'];
 
-test('doctor names it, and does not wait for it', async () => {
+test('doctor names the corrupt partition without waiting for it', async () => {
   const { status, out } = await moldau(['doctor', ...PATIENT]);
   assert.equal(status, 1);
   assert.match(out, /✗ storage .*orders-0/);
   assert.match(out, /✓ clocks/);
 });
 
-test('topics describe names it, and does not count it as empty', async () => {
+test('topics describe names the corrupt partition and does not count it as empty', async () => {
   const { out, err } = await moldau(['topics', 'describe', 'orders', ...PATIENT]);
-  assert.match(out, /^records +1, and those of 1 partition that cannot be asked$/m);
-  assert.match(err, /orders-0 .*out of service/);
+  assert.match(out, /^records +1, excluding 1 partition that could not be queried$/m);
+  assert.match(err, /orders-0 .*offline/);
 });
 
-test('groups lag --max does not take a lag that is not known for a small one', async () => {
+test('groups lag --max fails when the lag is unknown', async () => {
   const { status, err } = await moldau(['groups', 'lag', 'billing', '--max', '10', '--timeout', '2s']);
   assert.equal(status, 4);
-  assert.match(err, /orders-0 could not be asked/);
+  assert.match(err, /orders-0 could not be queried/);
 });

@@ -6,7 +6,7 @@ import { eventually } from '../admin/eventually.ts';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
 import { commandFor } from './command.ts';
 
-describe('moldau, looking at a cluster', () => {
+describe('moldau diagnostic commands', () => {
   let cluster: ClusterUnderTest;
   let moldau: ReturnType<typeof commandFor>;
   before(async () => {
@@ -15,7 +15,7 @@ describe('moldau, looking at a cluster', () => {
   });
   after(() => cluster.close());
 
-  it('doctor finds the way to every broker, and says what is wrong with one that leads nowhere', async () => {
+  it('doctor checks every broker and diagnoses an unreachable address', async () => {
     const well = await moldau(['doctor', '-o', 'json']);
     const findings = JSON.parse(well.out) as { check: string; verdict: string }[];
     assert.ok(
@@ -24,12 +24,12 @@ describe('moldau, looking at a cluster', () => {
     );
     const nowhere = await moldau(['doctor', '-b', 'localhost:1']);
     assert.equal(nowhere.status, 1);
-    assert.match(nowhere.out, /✗ TCP to localhost:1 +refused[^\n]*\n +→ Is the broker running/);
+    assert.match(nowhere.out, /✗ TCP to localhost:1 +connection refused[^\n]*\n +→ Check that the broker is running/);
     const secure = await moldau(['doctor', '--tls', '-b', cluster.brokers[0]!]);
-    assert.match(secure.out, /speaks Kafka without TLS\n +→ Leave out --tls/);
+    assert.match(secure.out, /speaks Kafka without TLS\n +→ Omit --tls/);
   });
 
-  it('trace shows what a client and all brokers say to each other', async () => {
+  it('trace shows the requests and responses between a client and all brokers', async () => {
     const topic = cluster.uniqueName('cli-trace');
     await moldau(['topics', 'create', topic, '-n', '3']);
     const interrupt = new AbortController();
@@ -40,7 +40,7 @@ describe('moldau, looking at a cluster', () => {
     const tracing = moldau(['trace', '--listen', 'localhost:0', '-o', 'json'], {
       interrupt: interrupt.signal,
       onOutput: (_out, err) => {
-        const [, found] = /connect to (\S+);/.exec(err) ?? [];
+        const [, found] = /Point the client at (\S+)\. /.exec(err) ?? [];
         if (found !== undefined) listening(found);
       },
     });
@@ -70,7 +70,7 @@ describe('moldau, looking at a cluster', () => {
     );
   });
 
-  it('bench measures producing, consuming and both', async () => {
+  it('bench measures produce, consume and end-to-end performance', async () => {
     const topic = cluster.uniqueName('cli-bench');
     for (const args of [
       ['produce', '-n', '2000'],
@@ -86,7 +86,7 @@ describe('moldau, looking at a cluster', () => {
     }
   });
 
-  it('completion knows commands, options and topics', async () => {
+  it('completion suggests commands, options and topics', async () => {
     const topic = cluster.uniqueName('cli-complete');
     await moldau(['topics', 'create', topic]);
     const words = async (...typed: string[]): Promise<string[]> =>

@@ -23,7 +23,7 @@ describe('moldau produce and consume', () => {
     return topic;
   }
 
-  it('JSON lines go through two topics without loss: bytes, nulls, headers, partitions, timestamps', async () => {
+  it('copies JSON lines between topics without losing bytes, nulls, headers, partitions or timestamps', async () => {
     const [first, second] = [await topicWith(3), await topicWith(3)];
     const bytes = (at: number): unknown =>
       [{ base64: randomBytes(20).toString('base64') }, 'tëxt\n"\u0000', '', null][at % 4];
@@ -57,7 +57,7 @@ describe('moldau produce and consume', () => {
     assert.deepEqual(sorted(again.out), sorted(dumped.out));
   });
 
-  it('keys, tombstones, templates, filters, places', async () => {
+  it('supports keys, tombstones, templates, filters and start positions', async () => {
     const topic = await topicWith(1);
     const sent = await moldau(['produce', topic, '-K', ':', '--tombstones', '-v'], {
       input: 'a:1\nb:{"n":5}\nc:\n',
@@ -76,7 +76,7 @@ describe('moldau produce and consume', () => {
     assert.equal(await printed('-f', '%k\\n', '--from', '2020-01-01', '--filter', 'key~[ac]'), 'a\nc\n');
   });
 
-  it('the last records are records, whatever markers of transactions stand behind them', async () => {
+  it('--last counts records, not transaction markers', async () => {
     const topic = await topicWith(2);
     await using kafka = connect({ brokers: cluster.brokers });
     await using producer = kafka.producer({ transactionalId: cluster.uniqueName('cli-last') });
@@ -91,18 +91,18 @@ describe('moldau produce and consume', () => {
     assert.deepEqual([status, out], [0, 'b\nc\n']);
   });
 
-  it('a line that is no record ends it with the line, or is passed over', async () => {
+  it('reports the line number of an invalid record, or skips it with --skip-bad-lines', async () => {
     const topic = await topicWith(1);
     const input = '{"value":"1"}\nnothing\n{"value":"2"}\n';
     const refused = await moldau(['produce', topic, '-F', 'json'], { input });
     assert.equal(refused.status, 4, 'the first record is stored');
-    assert.match(refused.err, /standard input, line 2 is no record/);
+    assert.match(refused.err, /standard input, line 2 is not a valid record/);
     const passed = await moldau(['produce', topic, '-F', 'json', '--skip-bad-lines'], { input });
     assert.equal(passed.status, 0);
-    assert.match(passed.err, /line 2: it is no JSON/);
+    assert.match(passed.err, /line 2: invalid JSON/);
   });
 
-  it('a failure is told as such, though half a line was read', async () => {
+  it('reports a produce error, not a parse error, when it stops in the middle of a line', async () => {
     const topic = cluster.uniqueName('cli-failing');
     await moldau(['topics', 'create', topic, '-n', '1']);
     const line = (partition: number): string => `${JSON.stringify({ partition, value: 'x'.repeat(50) })}\n`;
@@ -110,11 +110,11 @@ describe('moldau produce and consume', () => {
       input: line(0).repeat(10) + line(9).repeat(20_000),
     });
     assert.match(failed.err, /line 11: UNKNOWN_TOPIC_OR_PARTITION/);
-    assert.doesNotMatch(failed.err, /is no record/);
+    assert.doesNotMatch(failed.err, /is not a valid record/);
     assert.equal(failed.status, 4);
   });
 
-  it('the line that a compacted topic refuses is named, not those that are refused with it', async () => {
+  it('names the line that a compacted topic rejects, not the others in its batch', async () => {
     const topic = cluster.uniqueName('cli-compacted');
     await moldau(['topics', 'create', topic, '-n', '1', '--config', 'cleanup.policy=compact']);
     const refused = await moldau(['produce', topic, '-F', 'json'], {
@@ -140,7 +140,7 @@ describe('moldau produce and consume', () => {
     assert.equal(status, 130);
   });
 
-  it('a group that reads to the end leaves what has come since to the next reader', async () => {
+  it('repeated consume --exit runs in a group read every record exactly once', async () => {
     const [topic, group] = [await topicWith(2), cluster.uniqueName('cli-live')];
     const lines = Array.from({ length: 1500 }, (_, at) => String(at));
     let sent = false;
@@ -162,7 +162,7 @@ describe('moldau produce and consume', () => {
     );
   });
 
-  it('a group commits; its lag is told, its offsets are exported and moved', async () => {
+  it('commits group offsets, reports the lag, and exports and resets the offsets', async () => {
     const [topic, group] = [await topicWith(2), cluster.uniqueName('cli-group')];
     await moldau(['produce', topic], { input: '1\n2\n3\n' });
     const read = await moldau(['consume', topic, '-g', group, '--from', 'earliest', '--exit']);

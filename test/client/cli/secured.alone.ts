@@ -48,7 +48,7 @@ describe('moldau and a secured cluster', () => {
   const brokers = (...args: string[]): ReturnType<typeof moldau> =>
     moldau(['brokers', 'list', '--timeout', '5s', ...args]);
 
-  secured('TLS, client certificates and passwords let it in', async (kafka) => {
+  secured('connects with TLS, client certificates and passwords', async (kafka) => {
     const { client } = kafka.certificates;
     const own = ['--tls-cert', file('cert.pem', client.cert), '--tls-key', file('key.pem', client.key)];
     const password = ['--sasl-password-file', file('password', 'alice-secret\n')];
@@ -66,15 +66,15 @@ describe('moldau and a secured cluster', () => {
     }
   });
 
-  secured('what is missing or wrong is said in options of the command, with exit code 5', async (kafka) => {
+  secured('names the missing or wrong option and exits with status 5', async (kafka) => {
     const wrong = ['--sasl', 'plain', '--sasl-user', 'alice', '--sasl-password', 'wrong'];
     const refused: readonly (readonly [readonly string[], RegExp])[] = [
-      [['-b', kafka.tls], /speaks TLS on this port.*\n +Give --tls/],
-      [['-b', kafka.tls, '--tls'], /unknown authority.*\n.*--tls-ca/],
-      [['-b', kafka.plain, '--tls'], /TLS handshake.*\n.*leave --tls out/],
+      [['-b', kafka.tls], /uses TLS on this port.*\n +Pass --tls/],
+      [['-b', kafka.tls, '--tls'], /unknown CA.*\n.*--tls-ca/],
+      [['-b', kafka.plain, '--tls'], /TLS handshake.*\n.*remove --tls/],
       [['-b', kafka.mutualTls, ...ca], /client certificate.*\n.*--tls-cert and --tls-key/],
       [['-b', kafka.login], /closed the connection.*\n.*--sasl and --sasl-user/],
-      [['-b', kafka.login, ...wrong], /refused user alice.*\n +Check user name, password/],
+      [['-b', kafka.login, ...wrong], /rejected user alice.*\n +Check the user name, password/],
     ];
     for (const [args, expected] of refused) {
       const { status, err } = await brokers(...args);
@@ -83,27 +83,27 @@ describe('moldau and a secured cluster', () => {
     }
   });
 
-  secured('doctor names each of these', async (kafka) => {
+  secured('doctor diagnoses each misconfiguration', async (kafka) => {
     const wrong = ['--sasl', 'plain', '--sasl-user', 'alice', '--sasl-password', 'wrong'];
     const cases: readonly (readonly [readonly string[], RegExp])[] = [
       [['-b', kafka.tls], /✗ Kafka at [^\n]*speaks TLS\n +→ Add --tls/],
-      [['-b', kafka.tls, '--tls'], /✗ TLS with [^\n]*refused: the CA[^\n]*\n +→ Name the CA/],
-      [['-b', kafka.expiredTls, ...ca], /✗ TLS with [^\n]*it has expired[^\n]*\n +→ Renew it on the broker/],
+      [['-b', kafka.tls, '--tls'], /✗ TLS with [^\n]*rejected: its CA[^\n]*\n +→ Pass the CA certificate/],
+      [['-b', kafka.expiredTls, ...ca], /✗ TLS with [^\n]*it has expired[^\n]*\n +→ Renew the broker's certificate/],
       [
         ['-b', kafka.tls.replace('localhost', '127.0.0.1'), ...ca],
-        /✗ TLS with [^\n]*another name[^\n]*\n[^\n]*--tls-server-name/,
+        /✗ TLS with [^\n]*different host name[^\n]*\n[^\n]*--tls-server-name/,
       ],
       [
         ['-b', kafka.mutualTls, ...ca],
-        /✗ Kafka at [^\n]*closed[^\n]*\n +→ The broker asks for a client certificate/,
+        /✗ Kafka at [^\n]*closed[^\n]*\n +→ The broker requires a client certificate/,
       ],
       [['-b', kafka.login], /✗ metadata[^\n]*closed[^\n]*\n[^\n]*--sasl and --sasl-user/],
       [
         ['-b', kafka.plain, ...wrong],
-        /✗ log-in and metadata[^\n]*asks for no login[^\n]*\n +→ Leave --sasl and --sasl-user out/,
+        /✗ authentication and metadata[^\n]*does not use SASL[^\n]*\n +→ Remove --sasl and --sasl-user/,
       ],
-      [['-b', kafka.plain, '--tls'], /✗ TLS with [^\n]*without TLS\n +→ Leave out --tls/],
-      [['-b', kafka.login, ...wrong], /✗ log-in and metadata[^\n]*\n +→ Check user name, password/],
+      [['-b', kafka.plain, '--tls'], /✗ TLS with [^\n]*without TLS\n +→ Omit --tls/],
+      [['-b', kafka.login, ...wrong], /✗ authentication and metadata[^\n]*\n +→ Check the user name, password/],
     ];
     for (const [args, expected] of cases) {
       const { status, out } = await moldau(['doctor', '--timeout', '5s', ...args]);

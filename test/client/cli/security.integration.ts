@@ -10,7 +10,7 @@ import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.t
 import { skipWithout } from '../skip-without.ts';
 import { commandFor } from './command.ts';
 
-describe('moldau, deciding who may do what', () => {
+describe('moldau security commands', () => {
   let cluster: ClusterUnderTest;
   let moldau: ReturnType<typeof commandFor>;
   before(async () => {
@@ -24,7 +24,7 @@ describe('moldau, deciding who may do what', () => {
     const user = cluster.uniqueName('cli-user');
     const file = join(mkdtempSync(join(tmpdir(), 'moldau-password-')), 'password');
     writeFileSync(file, 'secret\n');
-    assert.equal((await moldau(['users', 'set', user])).status, 2, 'nobody can be asked for the password');
+    assert.equal((await moldau(['users', 'set', user])).status, 2, 'there is no terminal to prompt for the password');
     const set = await moldau(['users', 'set', user, '--password-file', file]);
     assert.equal(set.status, 0, set.err);
     await eventually(async () => {
@@ -48,12 +48,12 @@ describe('moldau, deciding who may do what', () => {
     assert.match(gone.err, /There is no user .*\n +"moldau users list"/);
   });
 
-  it('quotas are set, listed and taken away', async (t) => {
+  it('quotas are set, listed and removed', async (t) => {
     if (await skipWithout(t, cluster.brokers, { AlterClientQuotas: 0 })) return;
     const user = cluster.uniqueName('cli-quota');
     const refused = await moldau(['quotas', 'set', '--user', user, '-q', 'producer_byte_rate=fast']);
     assert.equal(refused.status, 2);
-    assert.match(refused.err, /producer_byte_rate is "fast", which is no number/);
+    assert.match(refused.err, /producer_byte_rate must be a number, but is "fast"/);
     const set = await moldau(['quotas', 'set', '--user', user, '-q', 'producer_byte_rate=1e6']);
     assert.equal(set.status, 0, set.err);
     const quotas = async (): Promise<unknown> =>
@@ -65,11 +65,11 @@ describe('moldau, deciding who may do what', () => {
     await eventually(async () => assert.deepEqual(await quotas(), []));
   });
 
-  it('access rules are added, listed and removed, or it is said that the brokers keep none', async (t: TestContext) => {
+  it('ACLs are added, listed and removed, or a missing authorizer is reported', async (t: TestContext) => {
     const topic = cluster.uniqueName('cli-acl');
     const rule = ['--principal', 'User:alice', '--operation', 'read'];
     const pattern = await moldau(['acls', 'add', '--topic', `${topic}*`, ...rule]);
-    assert.equal(pattern.status, 2, 'it would be a rule about nothing');
+    assert.equal(pattern.status, 2, 'a literal name that ends in * would match no topic');
     assert.match(pattern.err, /--prefixed/);
     const added = await moldau([
       'acls',
@@ -82,7 +82,7 @@ describe('moldau, deciding who may do what', () => {
       'read,write',
     ]);
     if (/SECURITY_DISABLED/.test(added.err)) {
-      assert.match(added.err, /operation read: SECURITY_DISABLED[^\n]*\n +The brokers keep no access rules/);
+      assert.match(added.err, /operation read: SECURITY_DISABLED[^\n]*\n +ACLs are disabled on the brokers/);
       assert.equal(added.status, 1);
       t.diagnostic('this cluster has no authorizer');
       return;
@@ -96,14 +96,14 @@ describe('moldau, deciding who may do what', () => {
     assert.match(removed.out, /2 removed/);
   });
 
-  it('a transaction that nobody knows', async (t) => {
+  it('reports an unknown transactional ID', async (t) => {
     if (await skipWithout(t, cluster.brokers, { DescribeTransactions: 0 })) return;
     const unknown = await moldau(['transactions', 'describe', 'nobodys']);
     assert.equal(unknown.status, 3);
     assert.match(unknown.err, /moldau transactions list/);
   });
 
-  it('a group and a broker that nobody knows', async () => {
+  it('reports an unknown group and an unknown broker', async () => {
     const group = await moldau(['groups', 'lag', cluster.uniqueName('no-group')]);
     assert.equal(group.status, 3);
     assert.match(group.err, /moldau groups list/);

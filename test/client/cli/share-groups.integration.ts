@@ -7,7 +7,7 @@ import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.t
 import { skipWithout } from '../skip-without.ts';
 import { commandFor } from './command.ts';
 
-describe('moldau groups, of share groups', () => {
+describe('moldau groups with share groups', () => {
   let cluster: ClusterUnderTest;
   let moldau: ReturnType<typeof commandFor>;
   before(async () => {
@@ -16,7 +16,7 @@ describe('moldau groups, of share groups', () => {
   });
   after(() => cluster.close());
 
-  it('its members and what is left are shown; without members it is moved, and deleted', async (t) => {
+  it('shows members and lag, and resets and deletes the group once it is empty', async (t) => {
     if (await skipWithout(t, cluster.brokers, { ShareGroupDescribe: 1, AlterShareGroupOffsets: 0 })) return;
     const [topic, group] = [cluster.uniqueName('cli-jobs'), cluster.uniqueName('cli-workers')];
     await using kafka = connect({ brokers: cluster.brokers });
@@ -35,7 +35,7 @@ describe('moldau groups, of share groups', () => {
       const [{ type, members }] = JSON.parse(described.out) as [{ type: string; members: unknown[] }];
       assert.deepEqual([type, members.length], ['share', 1]);
       const refused = await moldau(['groups', 'seek', group, '--to', 'earliest', '--yes']);
-      assert.match(refused.err, /stop its consumers first/);
+      assert.match(refused.err, /Stop its consumers first/);
       break;
     }
     await worker.close();

@@ -57,12 +57,12 @@ describe('moldau topics', () => {
     assert.equal(more.status, 0, more.err);
     const unasked = await moldau(['topics', 'delete', topic]);
     assert.equal(unasked.status, 2);
-    assert.match(unasked.err, /Give --yes/);
+    assert.match(unasked.err, /Pass --yes/);
     const deleted = await moldau(['topics', 'delete', topic, '--yes']);
     assert.equal(deleted.status, 0, deleted.err);
   });
 
-  it('tells programs what went wrong as it tells them everything else', async () => {
+  it('reports errors as JSON with -o json', async () => {
     const topic = cluster.uniqueName('cli-missing');
     const { status, out, err } = await moldau(['topics', 'describe', topic, '-o', 'json']);
     assert.equal(status, 3);
@@ -71,12 +71,12 @@ describe('moldau topics', () => {
     assert.match(String(error), new RegExp(topic));
     assert.deepEqual(rest, {
       code: 'UNKNOWN_TOPIC_OR_PARTITION',
-      hint: '"moldau topics list" shows the topics there are.',
+      hint: '"moldau topics list" lists the topics.',
       exitCode: 3,
     });
   });
 
-  it('applies a file, and says first what that takes', async () => {
+  it('applies a file and shows the plan with --dry-run', async () => {
     const topic = cluster.uniqueName('cli-apply');
     const file = join(mkdtempSync(join(tmpdir(), 'moldau-apply-')), 'topics.yaml');
     writeFileSync(file, `topics:\n  ${topic}: { partitions: 2, configs: { retention.ms: 60000 } }\n`);
@@ -96,7 +96,7 @@ describe('moldau topics', () => {
     assert.equal((await moldau(['topics', 'delete', topic, '--yes'])).status, 0);
   });
 
-  it('ends with what scripts can tell apart', async () => {
+  it('uses a distinct exit code for each kind of failure', async () => {
     const topic = cluster.uniqueName('cli-none');
     const missing = await moldau(['topics', 'describe', topic]);
     assert.equal(missing.status, 3);
@@ -111,7 +111,7 @@ describe('moldau topics', () => {
     assert.match(partly.err, /topic wrong name: INVALID_TOPIC_EXCEPTION/);
   });
 
-  it('nobody is asked about what does not exist', async () => {
+  it('does not ask for confirmation if the resource does not exist', async () => {
     const name = cluster.uniqueName('cli-none');
     for (const command of [
       ['topics', 'delete', name],
@@ -126,7 +126,7 @@ describe('moldau topics', () => {
     }
   });
 
-  it('settings: set, get, unset', async () => {
+  it('sets, gets and unsets configs', async () => {
     const topic = cluster.uniqueName('cli-configs');
     await moldau(['topics', 'create', topic]);
     assert.equal((await moldau(['configs', 'set', 'topic', topic, 'retention.ms=1234567'])).status, 0);

@@ -16,7 +16,7 @@ describe('moldau transactions', () => {
   });
   after(() => cluster.close());
 
-  it('an open one is aborted by its id, never in a partition alone; its producer is fenced', async (t) => {
+  it('aborts an open transaction by ID but not per partition, and fences its producer', async (t) => {
     if (await skipWithout(t, cluster.brokers, { DescribeProducers: 0, ListTransactions: 0 })) return;
     const [topic, id] = [cluster.uniqueName('cli-open'), cluster.uniqueName('cli-payments')];
     const created = await moldau(['topics', 'create', topic, '-n', '1']);

@@ -18,7 +18,7 @@ export interface Certificates {
 
 /** @throws MissingTool if openssl is missing */
 export async function makeCertificates(folder: string): Promise<Certificates> {
-  const openssl = needCommand(['openssl'], 'make certificates');
+  const openssl = needCommand(['openssl'], 'create certificates');
   mkdirSync(folder, { recursive: true });
   const at = (name: string): string => join(folder, name);
   const text = (name: string): string => readFileSync(at(name), 'utf8');

@@ -70,7 +70,7 @@ function held(): { network: Dialer; connections: Set<Connection> } {
 }
 
 describe('requests', () => {
-  it('reach any broker, each by its id, the controller and coordinators', async () => {
+  it('are routed to any broker, a broker ID, the controller and coordinators', async () => {
     await using cluster = openCluster({ brokers: under.brokers, clientId: 'requests-test' });
     const highest = await highestVersions(under.brokers);
     assert.equal(
@@ -97,7 +97,7 @@ describe('requests', () => {
     assert.deepEqual([state, brokers.length, pending], ['connected', cluster.image.brokers.size, 0]);
   });
 
-  it('learn of a topic that is made while they wait, and of its id where it has one', async () => {
+  it('that wait for a topic see it, with its ID, once it is created', async () => {
     await using cluster = openCluster({ brokers: under.brokers });
     const name = under.uniqueName('topic');
     const waiting = cluster.topics([name]);
@@ -109,7 +109,7 @@ describe('requests', () => {
     assert.ok((await cluster.allTopics()).some((each) => each.name === name));
   });
 
-  it('all settle while connections are cut again and again, and work afterwards', async () => {
+  it('all settle during repeated disconnects and succeed afterwards', async () => {
     const { network, connections } = held();
     await using cluster = openCluster({
       brokers: under.brokers,
@@ -137,11 +137,11 @@ describe('requests', () => {
     };
     await Promise.all(ids.map(worker));
     assert.equal(done + failed, 150 * ids.length);
-    assert.ok(failed > 0 && done > failed, `${done} answered, ${failed} cut off`);
+    assert.ok(failed > 0 && done > failed, `${done} succeeded, ${failed} failed`);
     for (const id of ids) assert.equal((await cluster.request(id, LIST, newListGroupsRequest())).broker, id);
   });
 
-  it('are told to whoever listens', async () => {
+  it('are published on the diagnostics channel', async () => {
     const seen: RequestContext[] = [];
     const listen = (context: unknown): void => {
       seen.push(context as RequestContext);

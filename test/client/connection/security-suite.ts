@@ -25,7 +25,7 @@ import { SESSION, type SecuredKafka } from './secured-kafka.ts';
 
 const FIND = { request: findCoordinatorRequest, response: findCoordinatorResponse };
 /** The error when the broker closes the connection without giving a reason. */
-const HUNG_UP = /the broker closed the connection before it answered/;
+const HUNG_UP = /the broker closed the connection before it responded/;
 const BOB = 'bob-secret, =';
 const VERSIONS = ['TLSv1.2', 'TLSv1.3'] as const;
 
@@ -110,45 +110,45 @@ async function addScramUser(plain: string, name: string, password: string): Prom
 }
 
 describe('TLS', () => {
-  secured('reaches a broker whose authority is given', ({ tls, certificates: { ca } }) =>
+  secured('connects when the CA is configured', ({ tls, certificates: { ca } }) =>
     works({ brokers: [tls], tls: { ca } }),
   );
   for (const version of VERSIONS) {
     const only = { minVersion: version, maxVersion: version };
     secured(
-      `shows a client certificate where it is asked for, by ${version}`,
+      `presents a client certificate with ${version}`,
       ({ mutualTls, certificates: { ca, client } }) =>
         works({ brokers: [mutualTls], tls: { ca, ...client, ...only } }),
     );
   }
-  secured('says that the authority is unknown', ({ tls }) =>
+  secured('reports an unknown CA', ({ tls }) =>
     fails(
       { brokers: [tls], tls: true },
       'CONNECTION_FAILED',
-      /(unknown authority|authority that is not trusted).*tls: \{ ca \}/,
+      /(unknown CA|untrusted CA).*tls: \{ ca \}/,
     ),
   );
-  secured('says that the certificate is for another name', ({ tls, certificates: { ca } }) =>
+  secured('reports a host name mismatch', ({ tls, certificates: { ca } }) =>
     fails(
       { brokers: [tls], tls: { ca, servername: 'kafka.example' } },
       'CONNECTION_FAILED',
       /another host name.*servername/,
     ),
   );
-  secured('says that the certificate has expired', ({ expiredTls, certificates: { ca } }) =>
+  secured('reports an expired certificate', ({ expiredTls, certificates: { ca } }) =>
     fails({ brokers: [expiredTls], tls: { ca } }, 'CONNECTION_FAILED', /certificate has expired.*clock/),
   );
-  secured('says that the port is a plain-text one', ({ plain, certificates: { ca } }) =>
+  secured('reports a plaintext port', ({ plain, certificates: { ca } }) =>
     fails(
       { brokers: [plain], tls: { ca }, requestTimeout: 2_000 },
       'TIMED_OUT',
-      /hung up during the TLS handshake.*leave `tls` out/,
+      /closed the connection during the TLS handshake.*remove the `tls` option/,
     ),
   );
-  secured('says that the port speaks TLS', ({ tls }) =>
-    fails({ brokers: [tls], requestTimeout: 2_000 }, 'PROTOCOL_ERROR', /speaks TLS.*`tls: true`/),
+  secured('reports that the port requires TLS', ({ tls }) =>
+    fails({ brokers: [tls], requestTimeout: 2_000 }, 'PROTOCOL_ERROR', /uses TLS.*`tls: true`/),
   );
-  secured('says that a client certificate is asked for', ({ mutualTls, certificates: { ca } }) =>
+  secured('reports a missing client certificate', ({ mutualTls, certificates: { ca } }) =>
     fails(
       { brokers: [mutualTls], tls: { ca } },
       'CONNECTION_FAILED',
@@ -156,7 +156,7 @@ describe('TLS', () => {
     ),
   );
   secured(
-    'says that the client certificate is not trusted',
+    'reports an untrusted client certificate',
     ({ mutualTls, saysWhoIsStrange, certificates: { ca, stranger } }) => {
       const options = { brokers: [mutualTls], tls: { ca, ...stranger }, requestTimeout: 2_000 };
       return saysWhoIsStrange
@@ -164,10 +164,10 @@ describe('TLS', () => {
         : fails(options, 'TIMED_OUT', HUNG_UP);
     },
   );
-  it('says that a certificate cannot be read', () => {
+  it('reports an unreadable certificate', () => {
     assert.throws(() => openCluster({ brokers: ['x:1'], tls: { ca: 'ca.pem', cert: 'nonsense' } }), {
       code: 'INVALID_ARGUMENT',
-      message: /PEM: text or bytes/,
+      message: /PEM text or bytes/,
     });
   });
 });
@@ -181,7 +181,7 @@ describe('SASL', () => {
   ];
   for (const [name, sasl] of logins) {
     secured(
-      `${name} logs in, without TLS and with each version of it`,
+      `${name} authenticates over plaintext and each TLS version`,
       async ({ login, loginTls, certificates: { ca } }) => {
         await works({ brokers: [login], sasl });
         for (const version of VERSIONS)
@@ -194,18 +194,18 @@ describe('SASL', () => {
     );
   }
 
-  secured('says that the password is wrong', async ({ login }) => {
+  secured('reports a wrong password', async ({ login }) => {
     for (const mechanism of ['PLAIN', 'SCRAM-SHA-256'] as const) {
       const sasl = { mechanism, username: 'bob', password: 'wrong' };
       await fails(
         { brokers: [login], sasl },
         'SASL_AUTHENTICATION_FAILED',
-        /refused user bob.*Check user name/,
+        /rejected user bob.*Check the user name/,
       );
     }
   });
   secured(
-    'tells every part of a client that the password is wrong, and does not try it again unasked',
+    'reports a wrong password to every API and does not retry in the background',
     async ({ login }) => {
       const clientId = 'wrong-password';
       let refusals = 0;
@@ -231,41 +231,41 @@ describe('SASL', () => {
         for (const ask of asked) {
           await assert.rejects(ask(), {
             code: 'SASL_AUTHENTICATION_FAILED',
-            message: /refused user alice.*Check user name/,
+            message: /rejected user alice.*Check the user name/,
           });
         }
         const { healthy, error } = await kafka.health();
         assert.deepEqual([healthy, error?.code], [false, 'SASL_AUTHENTICATION_FAILED']);
         const before = refusals;
-        assert.ok(before <= 2 * (asked.length + 1), `${before} logins were tried`);
+        assert.ok(before <= 2 * (asked.length + 1), `${before} authentication attempts`);
         // Let time pass by authenticating repeatedly with the correct password.
         for (let round = 0; round < 10; round++)
           await works({ brokers: [login], sasl: { ...sasl, password: 'alice-secret' } });
-        assert.ok(refusals - before <= 2, `${refusals - before} logins were tried without anybody asking`);
+        assert.ok(refusals - before <= 2, `${refusals - before} authentication attempts without a request`);
       } finally {
         connectionChannel.unsubscribe(listen);
       }
     },
   );
-  secured('says that the token is refused', ({ login, token }) =>
+  secured('reports a rejected token', ({ login, token }) =>
     fails(
       { brokers: [login], sasl: { mechanism: 'OAUTHBEARER', token: () => token(-60_000) } },
       'SASL_AUTHENTICATION_FAILED',
-      /refused the token/,
+      /rejected the token/,
     ),
   );
-  secured('says that a login is asked for', ({ login }) =>
-    fails({ brokers: [login], requestTimeout: 2_000 }, 'CONNECTION_FAILED', /asks for a login, set `sasl`/),
+  secured('reports that SASL is required', ({ login }) =>
+    fails({ brokers: [login], requestTimeout: 2_000 }, 'CONNECTION_FAILED', /requires authentication, set `sasl`/),
   );
-  secured('says that none is asked for', ({ plain }) =>
+  secured('reports that SASL is not enabled', ({ plain }) =>
     fails(
       { brokers: [plain], sasl: { mechanism: 'PLAIN', username: 'alice', password: 'alice-secret' } },
       'ILLEGAL_SASL_STATE',
-      /asks for no login.*Leave `sasl` out/,
+      /does not use SASL.*Remove the `sasl` option/,
     ),
   );
 
-  secured('logs in anew before a session ends, and no request fails', async ({ login }) => {
+  secured('reauthenticates before the session expires without failing a request', async ({ login }) => {
     const connected: string[] = [];
     const listen = (message: unknown): void => {
       const { clientId, event } = message as ConnectionMessage;
@@ -300,7 +300,7 @@ describe('SASL', () => {
 describe('re-bootstrap (KIP-1102)', () => {
   // This must be the last test, because it changes the broker addresses.
   secured(
-    'finds the cluster again when all its brokers have moved, by its old bootstrap address',
+    'reconnects through the bootstrap address after all brokers have moved',
     async (kafka) => {
       await using entrance = await Relay.open(kafka.plain);
       await using client = connect({ brokers: [entrance.address] });

@@ -27,7 +27,7 @@ after(async () => {
   await under.close();
 });
 
-test('records', async () => {
+test('aborting records() stops before the next record', async () => {
   await using consumer = kafka.consumer({ assign: [{ topic, partition: 0, offset: 0 }] });
   const stop = new AbortController();
   const seen: number[] = [];
@@ -45,7 +45,7 @@ test('records', async () => {
   }
 });
 
-test('batches', async () => {
+test('aborting batches() stops before the next batch', async () => {
   await using consumer = kafka.consumer({ assign: [{ topic, partition: 0, offset: 0 }] });
   const stop = new AbortController();
   const seen: number[] = [];

@@ -38,7 +38,7 @@ const readers: Readonly<
 };
 
 for (const [name, read] of Object.entries(readers)) {
-  test(`${name}: behind the markers of aborted transactions, lag 0, committed`, async () => {
+  test(`${name}: commits past the markers of aborted transactions and reports no lag`, async () => {
     const topic = under.uniqueName('markers');
     await kafka.admin.topics.create({ topic, partitions: 1 });
     await using producer = kafka.producer({ transactionalId: under.uniqueName('markers-id') });

@@ -29,7 +29,7 @@ const OPTIONS = {
 } as const;
 
 for (const protocol of ['classic', 'auto'] as const) {
-  test(`two members, one leaves: everything is read, nothing twice (${protocol})`, async () => {
+  test(`reads every record exactly once when one of two members leaves (${protocol})`, async () => {
     const name = under.uniqueName('shared');
     const group = under.uniqueName('group');
     await raw.createTopic(name, 4);
@@ -61,7 +61,7 @@ for (const protocol of ['classic', 'auto'] as const) {
   });
 }
 
-test('a pattern: topics that match, later ones too, each with its own types where it is named', async () => {
+test('a pattern subscription includes topics that are created later', async () => {
   const prefix = under.uniqueName('pattern');
   await raw.createTopic(`${prefix}-a`, 1);
   await raw.sendNumbers(`${prefix}-a`, 0, 0, 1);
@@ -80,7 +80,7 @@ test('a pattern: topics that match, later ones too, each with its own types wher
   assert.deepEqual(topics, [`${prefix}-a`, `${prefix}-b`]);
 });
 
-test('run: handlers, and what they finished is committed at the end', async () => {
+test('run() commits the handled records when it stops', async () => {
   const name = under.uniqueName('run');
   const group = under.uniqueName('group');
   await raw.createTopic(name, 2);
@@ -108,7 +108,7 @@ test('run: handlers, and what they finished is committed at the end', async () =
 async function until(holds: () => boolean): Promise<void> {
   const deadline = Date.now() + 25_000;
   while (!holds()) {
-    assert(Date.now() < deadline, `not in time: ${holds.toString()}`);
+    assert(Date.now() < deadline, `timed out waiting for ${holds.toString()}`);
     await new Promise((resolve) => setTimeout(resolve, 20));
   }
 }

@@ -27,7 +27,7 @@ after(async () => {
   await under.close();
 });
 
-const createMembership = (): never => assert.fail('a consumer with named partitions joins no group');
+const createMembership = (): never => assert.fail('a manually assigned consumer must not join a group');
 
 function consumerOf(name: string, partitions: number[], options: CommonConsumerOptions = {}): Consumer<Raw> {
   const assign = partitions.map((partition) => ({ topic: name, partition }));
@@ -60,7 +60,7 @@ async function newTopic(partitions = 1): Promise<string> {
   return name;
 }
 
-test('records of every codec come in order, small batches and large', async () => {
+test('reads small and large batches in order for every codec', async () => {
   const name = await newTopic();
   let sent = 0;
   for (const codec of ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const) {
@@ -73,7 +73,7 @@ test('records of every codec come in order, small batches and large', async () =
   assert.deepEqual(await values(consumer, sent), numbers(0, sent));
 });
 
-test('a record larger than every limit comes', async () => {
+test('reads a record that exceeds all fetch limits', async () => {
   const name = await newTopic();
   const value = new Uint8Array(700_000).fill(7);
   await raw.send(name, 0, [{ value }]);
@@ -87,7 +87,7 @@ test('a record larger than every limit comes', async () => {
   assert.deepEqual(sizes, [700_000, 1, 1]);
 });
 
-test('a typed topic, its headers, timestamps and keys', async () => {
+test('reads the keys, headers and timestamps of a typed topic', async () => {
   const name = await newTopic();
   const utf8 = new TextEncoder();
   const record = {
@@ -110,7 +110,7 @@ test('a typed topic, its headers, timestamps and keys', async () => {
   }
 });
 
-test('a loop that ended leaves its last record unprocessed: the next one begins with it', async () => {
+test('the next loop redelivers the record on which the previous loop exited', async () => {
   const name = await newTopic();
   await raw.sendNumbers(name, 0, 0, 10);
   await using consumer = consumerOf(name, [0]);
@@ -120,7 +120,7 @@ test('a loop that ended leaves its last record unprocessed: the next one begins 
   assert.deepEqual(seen, ['0', '1', '2', '3', '3', '4', '5', '6']);
 });
 
-test('seek, to an offset, an end, a time; pause and resume lose nothing', async () => {
+test('seeks to an offset, a time and the start, and loses nothing on pause and resume', async () => {
   const name = await newTopic(2);
   for (let index = 0; index < 10; index++) {
     await raw.send(name, 0, [{ timestamp: 1000 + index, value: new TextEncoder().encode(String(index)) }]);
@@ -146,7 +146,7 @@ test('seek, to an offset, an end, a time; pause and resume lose nothing', async 
   assert.deepEqual(consumer.lag.find(({ partition }) => partition === 0)?.lag, 9);
 });
 
-test('pausing in the middle of a loop stops that partition at once', async () => {
+test('pausing inside a loop stops that partition immediately', async () => {
   const name = await newTopic(2);
   await raw.sendNumbers(name, 0, 0, 50);
   await raw.sendNumbers(name, 1, 100, 5);
@@ -164,7 +164,7 @@ test('pausing in the middle of a loop stops that partition at once', async () =>
   assert.equal(consumer.position({ topic: name, partition: 0 }), inHand === 0 ? 0 : 1);
 });
 
-test('what was processed is committed, and the next consumer goes on there', async () => {
+test('commits processed records, and the next consumer resumes there', async () => {
   const name = await newTopic();
   const group = under.uniqueName('group');
   await raw.sendNumbers(name, 0, 0, 10);
@@ -181,7 +181,7 @@ test('what was processed is committed, and the next consumer goes on there', asy
   assert.deepEqual((await consumer.committed())[0]?.metadata, 'back');
 });
 
-test('a position that the log has no more: on to its start, or an error', async () => {
+test('resets an out-of-range offset to the log start, or throws with from: error', async () => {
   const name = await newTopic();
   await raw.sendNumbers(name, 0, 0, 10);
   await raw.deleteBefore(name, 0, 6);
@@ -201,7 +201,7 @@ test('a position that the log has no more: on to its start, or an error', async 
   await assert.rejects(values(unknown, 1), { code: 'NO_COMMITTED_OFFSET' });
 });
 
-test('a record that its serde refuses: an error that names it, or passed over', async () => {
+test('throws on or skips a record that cannot be deserialized', async () => {
   const name = await newTopic();
   await raw.sendNumbers(name, 0, 0, 2);
   await raw.send(name, 0, [{ value: null }]);
@@ -227,7 +227,7 @@ test('a record that its serde refuses: an error that names it, or passed over', 
   assert.deepEqual(found, ['0', '1', '3']);
 });
 
-test('partition streams: one that nobody reads does not stop the other', async () => {
+test('an unread partition stream does not block the others', async () => {
   const name = await newTopic(2);
   for (let index = 0; index < 40; index++) {
     await raw.send(name, 0, [{ value: new Uint8Array(50_000) }]);
@@ -246,7 +246,7 @@ test('partition streams: one that nobody reads does not stop the other', async (
   assert.equal(read, 40);
 });
 
-test('batches, a signal, and the end', async () => {
+test('batches() respects max, and a loop ends on abort or close', async () => {
   const name = await newTopic();
   await raw.sendNumbers(name, 0, 0, 10);
   const consumer = consumerOf(name, [0]);

@@ -21,7 +21,7 @@ after(async () => {
   await under.close();
 });
 
-test('the answer to a fetch from before it went is not taken for one of now', async () => {
+test('ignores the response to a fetch sent before the partition was unassigned', async () => {
   const topic = under.uniqueName('comes-back');
   await kafka.admin.topics.create({ topic, partitions: 1 });
   const producer = kafka.producer();

@@ -23,7 +23,7 @@ after(async () => {
   await under.close();
 });
 
-test('nothing of the new topic is passed over, though positions in the old one were further on', async (t) => {
+test('reads all records of a recreated topic, even below the old position', async (t) => {
   // Without topic IDs, a recreated topic looks like a truncated one, so its first records may be skipped.
   if (await skipWithout(t, under.brokers, { Metadata: 10 })) return;
   const topic = under.uniqueName('made-anew');

@@ -66,14 +66,14 @@ function story(
 
 void describe('a group that reads from the end', () => {
   story(
-    'reads all of a topic that is deleted and made again',
+    'reads all records of a recreated topic',
     { exists: true, from: () => 'latest' },
     async ({ world, kafka, send, seen }) => {
       await kafka.admin.topics.delete('t');
       await world.sleep(1_000);
       await kafka.admin.topics.create({ topic: 't', partitions: 2 });
       const sent = await send(0);
-      assert.ok(seen.length > 0, 'it is noticed within two seconds');
+      assert.ok(seen.length > 0, 'the new topic must be noticed within two seconds');
       sent.push(...(await send(1)));
       await world.sleep(3_000);
       assert.deepEqual(seen.toSorted(), sent.toSorted());
@@ -81,7 +81,7 @@ void describe('a group that reads from the end', () => {
   );
 
   story(
-    'from a time on reads all of a topic that its first send creates',
+    'reads all records of an auto-created topic when starting from a time',
     { exists: false, from: (time) => ({ time }) },
     async ({ world, send, seen }) => {
       const sent = await send();
@@ -91,7 +91,7 @@ void describe('a group that reads from the end', () => {
   );
 
   story(
-    'from a time on reads all of a partition that is added',
+    'reads all records of an added partition when starting from a time',
     { exists: true, from: (time) => ({ time }) },
     async ({ world, kafka, send, seen }) => {
       await kafka.admin.topics.addPartitions({ topic: 't', total: 3 });

@@ -32,7 +32,7 @@ for (const page of globSync(['docs/**/*.md', 'packages/*/README.md'], { cwd: roo
       return { ...example, file };
     });
     for (const { line, file, program, prints } of programs.filter((example) => example.run)) {
-      it(`line ${line} prints what it says`, async () => {
+      it(`the example at line ${line} prints the documented output`, async () => {
         await using broker = await startBroker();
         writeFileSync(file, program.replaceAll('localhost:9092', broker.brokers[0] ?? ''));
         const { stdout, stderr } = await run(process.execPath, [file], {
@@ -46,7 +46,7 @@ for (const page of globSync(['docs/**/*.md', 'packages/*/README.md'], { cwd: roo
   });
 }
 
-it('all examples have the types that the client says', async () => {
+it('all examples type-check', async () => {
   const config = join(folder, 'tsconfig.json');
   writeFileSync(
     config,

@@ -43,17 +43,17 @@ async function read(socket: Socket, length: number): Promise<Buffer> {
   return Buffer.concat(chunks);
 }
 
-describe('a flaky proxy', () => {
+describe('FlakyProxy', () => {
   const bytes = Buffer.from(Array.from({ length: 3_000_000 }, (_, i) => (i * 7) % 251));
 
-  it('lets everything pass where nothing is planned', async () => {
+  it('forwards all bytes when no fault is planned', async () => {
     await through({}, async (socket) => {
       socket.write(bytes);
       assert.ok((await read(socket, bytes.length)).equals(bytes));
     });
   });
 
-  it('keeps the order of what it delays', async () => {
+  it('keeps delayed bytes in order', async () => {
     await through({ delay: 1, delayMs: [1, 20] }, async (socket) => {
       socket.write(bytes);
       assert.ok((await read(socket, bytes.length)).equals(bytes));
@@ -67,7 +67,7 @@ describe('a flaky proxy', () => {
     });
   });
 
-  it('half-closes: one side is told that the other has ended', async () => {
+  it('half-closes a connection', async () => {
     await through({ halfClose: 1 }, async (socket, proxy) => {
       socket.resume();
       await new Promise<void>((resolve) => socket.once('end', resolve));
@@ -75,24 +75,24 @@ describe('a flaky proxy', () => {
     });
   });
 
-  it('loses answers: what was sent arrives', async () => {
+  it('drops responses but forwards requests', async () => {
     const received: Buffer[] = [];
     const listen = (socket: Socket): void => void socket.on('data', (bytes: Buffer) => received.push(bytes));
     echo.once('connection', listen);
     await through({ blackHoleMs: [50, 50] }, async (socket, proxy) => {
       socket.write('one');
       assert.equal((await read(socket, 3)).toString(), 'one');
-      socket.on('data', () => assert.fail('an answer passed'));
-      proxy.befallAll('lost answers');
+      socket.on('data', () => assert.fail('a response was forwarded'));
+      proxy.befallAll('lost responses');
       socket.write('two');
       await closed(socket);
       assert.equal(Buffer.concat(received).toString(), 'onetwo');
     });
   });
 
-  it('swallows, and cuts in the end', async () => {
+  it('black-holes a connection and then resets it', async () => {
     await through({ blackHole: 1, blackHoleMs: [20, 20] }, async (socket, proxy) => {
-      socket.on('data', () => assert.fail('something passed'));
+      socket.on('data', () => assert.fail('data was forwarded'));
       proxy.onFate = () => socket.write('lost');
       await closed(socket);
       assert.equal(proxy.met['black hole'], 1);

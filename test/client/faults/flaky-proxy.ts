@@ -16,7 +16,7 @@
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 
-export type Fate = 'none' | 'cut' | 'half-close' | 'delay' | 'black hole' | 'lost answers';
+export type Fate = 'none' | 'cut' | 'half-close' | 'delay' | 'black hole' | 'lost responses';
 
 /** The probability of each fault per connection, from 0 to 1. The remaining connections have no fault. */
 export interface FatePlan {
@@ -65,7 +65,7 @@ export class FlakyProxy {
     'half-close': 0,
     delay: 0,
     'black hole': 0,
-    'lost answers': 0,
+    'lost responses': 0,
   };
   /** The target of new connections. */
   target: { readonly host: string; readonly port: number };
@@ -141,7 +141,7 @@ export class FlakyProxy {
     else if (fate === 'half-close') link.halfClose(this.#random.integer(2) === 0);
     else if (fate === 'delay') link.delayMs = this.#between(this.plan.delayMs);
     else {
-      if (fate === 'lost answers') link.loseAnswers();
+      if (fate === 'lost responses') link.loseAnswers();
       else link.swallow();
       link.after(this.#between(this.plan.blackHoleMs), () => link.cut());
     }
@@ -155,7 +155,7 @@ export class FlakyProxy {
       ['half-close', halfClose],
       ['delay', delay],
       ['black hole', blackHole],
-      ['lost answers', lostAnswers],
+      ['lost responses', lostAnswers],
     ] as const;
     let drawn = this.#random.integer(1_000_000) / 1_000_000;
     for (const [fate, share] of fates) {

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { Ledger, recordOf, valueOf } from './ledger.ts';
 
-describe('a ledger', () => {
-  it('tells what was acknowledged and has not been seen', () => {
+describe('Ledger', () => {
+  it('reports records that were acknowledged but not seen', () => {
     const ledger = new Ledger(2, 100);
     for (const sequence of [0, 7, 8, 99]) ledger.acknowledge(1, sequence);
     for (const sequence of [0, 8, 8, 9]) ledger.see(1, sequence);
@@ -15,12 +15,12 @@ describe('a ledger', () => {
     assert.deepEqual([ledger.acknowledged, ledger.seen, ledger.repeated], [4, 4, 1]);
   });
 
-  it('refuses records that were never sent', () => {
+  it('rejects records that were never sent', () => {
     assert.throws(() => new Ledger(1, 10).see(0, 10), RangeError);
     assert.throws(() => new Ledger(1, 10).see(1, 0), RangeError);
   });
 
-  it('finds a record in its value', () => {
+  it('round-trips the record identity through the value', () => {
     assert.deepEqual(recordOf(valueOf(3, 4_000_000_000, 100)), { producer: 3, sequence: 4_000_000_000 });
     assert.equal(valueOf(1, 2, 100).length, 100);
   });

@@ -93,7 +93,7 @@ const timers = [
 if (values.quiet) await sleep(seconds * 1000);
 else await misfortunes();
 cluster.behave();
-note('all is quiet');
+note('faults stopped');
 await writers.stop();
 await caughtUp();
 for (const timer of timers) clearInterval(timer);
@@ -112,22 +112,22 @@ async function misfortunes(): Promise<void> {
     const drawn = random.integer(10);
     if (drawn < 3) {
       const downMs = random.integer(3000);
-      note(`the brokers are killed, for ${downMs} ms`);
+      note(`brokers killed for ${downMs} ms`);
       await cluster.restart(downMs);
-      note('they run again');
+      note('brokers restarted');
     } else if (drawn < 6) {
-      note('partitions move');
+      note('moving partitions');
       const moved = await movePartitions(kafka, [topic, '__consumer_offsets']).catch((error: unknown) =>
         String(error),
       );
-      note(`partitions have moved: ${moved}`);
+      note(`partitions moved: ${moved}`);
     } else if (drawn < 8) {
-      note('a member leaves, another joins');
+      note('replacing a member');
       await readers.replaceOne();
-      note('it has left');
+      note('member replaced');
     } else {
       const broker = random.integer(cluster.brokerCount);
-      note(`all connections to broker ${broker} are cut`);
+      note(`disconnecting broker ${broker}`);
       cluster.cutOne(broker);
     }
   }
@@ -139,7 +139,7 @@ async function caughtUp(): Promise<void> {
   const missing = ledger.missing();
   if (missing.length > 0)
     violations.push(
-      `${missing.length} acknowledged records were not seen by the group, ${JSON.stringify(missing.slice(0, 5))} among them; its members: ${JSON.stringify(readers.status())}`,
+      `${missing.length} acknowledged records were not consumed, including ` + `${JSON.stringify(missing.slice(0, 5))}; members: ${JSON.stringify(readers.status())}`,
     );
 }
 
@@ -177,6 +177,6 @@ function judge(back: Awaited<ReturnType<typeof readBack>>): void {
   );
   if (trend !== undefined) say(`memory: ${mib(trend.earlyBytes)}, later ${mib(trend.lateBytes)}`);
   for (const violation of violations.slice(0, 20)) say(`VIOLATION ${violation.slice(0, 1500)}`);
-  if (violations.length > 0) say(`what happened last:\n  ${happened.join('\n  ')}`);
+  if (violations.length > 0) say(`recent events:\n  ${happened.join('\n  ')}`);
   say(`faults: ${violations.length} violations (seed ${seed})`);
 }

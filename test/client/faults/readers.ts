@@ -121,7 +121,7 @@ class Member {
           this.#next.set(record.partition, record.offset + 1);
           this.#readers.seen(record.value);
         }
-        if (!signal.aborted) throw new Error('the loop ended by itself');
+        if (!signal.aborted) throw new Error('the loop ended unexpectedly');
       } catch (error) {
         if (signal.aborted) return;
         this.#readers.failedWith(error);

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { StallWatch } from './stall-watch.ts';
 
-it('a stall is time without progress while there is something to do', () => {
+it('counts only time without progress while work is pending', () => {
   const watch = new StallWatch();
   watch.look(0, 5, true);
   watch.look(1000, 6, true);

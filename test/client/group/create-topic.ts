@@ -17,6 +17,6 @@ export async function createTopic(cluster: Cluster, name: string, partitions: nu
       timeoutMs: 10_000,
     }),
   );
-  assert.equal(message.topics[0]?.errorCode, 0, `the topic ${name} was made`);
+  assert.equal(message.topics[0]?.errorCode, 0, `creating topic ${name} must succeed`);
   await cluster.topics([name]);
 }

@@ -104,7 +104,7 @@ export async function javaMember(options: MemberOptions): Promise<ForeignMember>
  * @throws MissingTool
  */
 export async function librdkafkaMember(options: MemberOptions): Promise<ForeignMember> {
-  const kcat = needCommand(['kcat'], 'have a member of librdkafka');
+  const kcat = needCommand(['kcat'], 'run a librdkafka group member');
   const { brokers, group, topic, assignor, saw } = options;
   const settings = {
     ...(assignor === 'default' ? {} : { 'partition.assignment.strategy': assignor }),

@@ -28,14 +28,14 @@ export class GroupLedger {
         for (const key of partitions.map(keyOf)) {
           const other = this.owners.get(key);
           if (other !== undefined)
-            this.violations.push(`${this.#now()} ${name} gets ${key}, which ${other} has`);
+            this.violations.push(`${this.#now()} ${name} was assigned ${key}, which ${other} still owns`);
           this.owners.set(key, name);
         }
       },
       revoke: async (partitions, deadline) => {
         this.#tell(name, 'revoke', partitions);
         await giveUp(partitions, deadline);
-        this.#tell(name, 'gave up', partitions);
+        this.#tell(name, 'revoked', partitions);
         this.#free(name, partitions);
       },
       lost: (partitions) => {

@@ -41,7 +41,7 @@ const options = (groupId: string, more: Partial<GroupOptions> = {}): GroupOption
 async function until(what: string, holds: () => boolean, ledger: GroupLedger): Promise<void> {
   const end = performance.now() + LIMIT;
   while (!holds()) {
-    if (performance.now() > end) assert.fail(`${what}: not in time\n${ledger.story.join('\n')}`);
+    if (performance.now() > end) assert.fail(`timed out waiting for ${what}\n${ledger.story.join('\n')}`);
     await sleep(20);
   }
 }
@@ -53,7 +53,7 @@ function start(topic: string, ledger: GroupLedger, name: string, how: GroupOptio
   return membership;
 }
 
-test('commits and reads back, as a member and as nobody', async () => {
+test('commits and fetches offsets with and without group membership', async () => {
   const topic = under.uniqueName('offsets');
   const group = under.uniqueName('offsets-group');
   await createTopic(cluster, topic, 2);
@@ -75,7 +75,7 @@ test('commits and reads back, as a member and as nobody', async () => {
   ]);
 });
 
-test('commits of many at once arrive, the last of a partition last', async () => {
+test('applies concurrent commits in order', async () => {
   const topic = under.uniqueName('offsets');
   await createTopic(cluster, topic, 1);
   const store = createOffsetStore(cluster, under.uniqueName('many-group'));
@@ -87,7 +87,7 @@ test('commits of many at once arrive, the last of a partition last', async () =>
 });
 
 for (const protocol of ['classic', 'auto'] as const) {
-  test(`${protocol}: a static member comes back to its partitions`, async (t) => {
+  test(`${protocol}: a restarted static member gets its partitions back`, async (t) => {
     if (await skipWithout(t, under.brokers, STATIC_MEMBERS)) return;
     const topic = under.uniqueName('static');
     const group = under.uniqueName('static-group');
@@ -96,7 +96,7 @@ for (const protocol of ['classic', 'auto'] as const) {
     const one = start(topic, ledger, 'one', options(group, { protocol, groupInstanceId: 'a' }));
     const two = start(topic, ledger, 'two', options(group, { protocol, groupInstanceId: 'b' }));
     await until(
-      'two each',
+      'two partitions per member',
       () => ledger.ownedBy('one').length === 2 && ledger.ownedBy('two').length === 2,
       ledger,
     );
@@ -105,7 +105,7 @@ for (const protocol of ['classic', 'auto'] as const) {
     ledger.gone('one');
     await one.leave();
     const again = start(topic, ledger, 'again', options(group, { protocol, groupInstanceId: 'a' }));
-    await until('its partitions', () => ledger.ownedBy('again').length === 2, ledger);
+    await until('the previous partitions', () => ledger.ownedBy('again').length === 2, ledger);
     assert.deepEqual(ledger.ownedBy('again'), before);
     assert.deepEqual(ledger.violations, []);
     // No rebalance happened, so the other member received no callbacks.
@@ -117,7 +117,7 @@ for (const protocol of ['classic', 'auto'] as const) {
   });
 }
 
-test('classic: of two with one instance id the first is fenced, and ends with FENCED_INSTANCE_ID', async (t) => {
+test('classic: a duplicate instance ID fences the first member with FENCED_INSTANCE_ID', async (t) => {
   if (await skipWithout(t, under.brokers, STATIC_MEMBERS)) return;
   const topic = under.uniqueName('fenced');
   const group = under.uniqueName('fenced-group');
@@ -125,7 +125,7 @@ test('classic: of two with one instance id the first is fenced, and ends with FE
   const ledger = new GroupLedger();
   const twin = options(group, { protocol: 'classic', groupInstanceId: 'twin' });
   const first = start(topic, ledger, 'first', twin);
-  await until('all of it', () => ledger.ownedBy('first').length === 4, ledger);
+  await until('all partitions', () => ledger.ownedBy('first').length === 4, ledger);
   // The second member takes over the partitions when it joins. The first learns of that from its next
   // heartbeat.
   const second = start(topic, ledger, 'second', twin);
@@ -133,7 +133,7 @@ test('classic: of two with one instance id the first is fenced, and ends with FE
   const state = ledger.states.get('first');
   assert.equal(state?.state === 'failed' && state.error.code, 'FENCED_INSTANCE_ID');
   assert.deepEqual(ledger.ownedBy('first'), []);
-  await until('all of it', () => ledger.states.get('second')?.state === 'running', ledger);
+  await until('the second member to run', () => ledger.states.get('second')?.state === 'running', ledger);
   await assert.rejects(first.commit([{ topic, partition: 0, offset: 1, leaderEpoch: -1 }]), {
     code: 'ILLEGAL_GENERATION',
   });
@@ -141,7 +141,7 @@ test('classic: of two with one instance id the first is fenced, and ends with FE
   await Promise.all([first.leave(), second.leave()]);
 });
 
-test('auto: a member speaks what the group speaks', async () => {
+test('auto: a member adopts the protocol of the existing group', async () => {
   const topic = under.uniqueName('auto');
   const group = under.uniqueName('auto-group');
   await createTopic(cluster, topic, 4);
@@ -150,7 +150,7 @@ test('auto: a member speaks what the group speaks', async () => {
   await until('all', () => ledger.ownedBy('classic').length === 4, ledger);
   const auto = start(topic, ledger, 'auto', options(group));
   await until(
-    'two each',
+    'two partitions per member',
     () => ledger.ownedBy('auto').length === 2 && ledger.ownedBy('classic').length === 2,
     ledger,
   );
@@ -158,10 +158,10 @@ test('auto: a member speaks what the group speaks', async () => {
   await Promise.all([classic.leave(), auto.leave()]);
 });
 
-test('consumer: where the brokers do not have it, the member fails and says so', async (t) => {
+test('consumer: fails with UNSUPPORTED_BY_BROKER if the brokers lack the protocol', async (t) => {
   await cluster.topics([]);
   if (cluster.feature('group.version') >= 1) {
-    t.skip('these brokers have it');
+    t.skip('these brokers support the consumer protocol');
     return;
   }
   const ledger = new GroupLedger();

@@ -131,14 +131,14 @@ class RecordGroup {
     const end = performance.now() + JOIN_LIMIT;
     const joined = (): boolean => [...this.#theirs.values()].every(({ owned }) => owned.length > 0);
     while (performance.now() < end && !joined()) await sleep(50);
-    assert.ok(joined(), `not all have joined; ${this.#said()}`);
+    assert.ok(joined(), `not all members joined; ${this.#said()}`);
   }
 
   /** Waits until each named member has consumed a record. */
   async seenBy(...names: readonly string[]): Promise<void> {
     const end = performance.now() + LIMIT;
     while (performance.now() < end && !names.every((name) => this.#readers.has(name))) await sleep(50);
-    for (const name of names) assert.ok(this.#readers.has(name), `${name} has seen nothing; ${this.#said()}`);
+    for (const name of names) assert.ok(this.#readers.has(name), `${name} consumed no records; ${this.#said()}`);
   }
 
   async allSeen(): Promise<void> {
@@ -148,13 +148,13 @@ class RecordGroup {
 
   judge(): void {
     const missing = this.#seen.flatMap((members, number) => (members.length === 0 ? [number] : []));
-    assert.deepEqual(missing.slice(0, 10), [], `${missing.length} records were not seen; ${this.#said()}`);
+    assert.deepEqual(missing.slice(0, 10), [], `${missing.length} records were not consumed; ${this.#said()}`);
     const unexplained = this.#seen.flatMap((members, number) =>
       members.filter((name) => !this.#killed.has(name)).length > 1
         ? [`${number}: ${members.join(', ')}`]
         : [],
     );
-    assert.deepEqual(unexplained.slice(0, 10), [], `${unexplained.length} were seen twice; ${this.#said()}`);
+    assert.deepEqual(unexplained.slice(0, 10), [], `${unexplained.length} records were consumed twice; ${this.#said()}`);
     assert.deepEqual(this.#failures, []);
   }
 
@@ -174,7 +174,7 @@ class RecordGroup {
   }
 }
 
-describe('every record is seen, and twice only after a kill', { concurrency: true }, () => {
+describe('a mixed group consumes every record, with duplicates only after a kill', { concurrency: true }, () => {
   for (const assignor of ['cooperative-sticky', 'range', 'default'] as const) {
     test(assignor, async (t) => {
       const group = new RecordGroup(assignor);

@@ -66,7 +66,7 @@ class MixedGroup {
     while (!this.#rests()) {
       if (performance.now() > end) {
         assert.fail(
-          `${what}: no rest; ours ${JSON.stringify([...this.ledger.owners])}, theirs ${JSON.stringify(this.foreign.map(({ owned }) => owned))}\n` +
+          `${what}: the group did not stabilize; ours ${JSON.stringify([...this.ledger.owners])}, theirs ` + `${JSON.stringify(this.foreign.map(({ owned }) => owned))}\n` +
             [...this.ledger.story, ...this.foreign.flatMap(({ lines }) => lines.slice(-12))].join('\n'),
         );
       }
@@ -100,7 +100,7 @@ class MixedGroup {
 const THEIRS = { java: javaMember, librdkafka: librdkafkaMember };
 
 // Run the tests concurrently, because they mostly wait for JVMs, sessions and heartbeats.
-describe('groups of several libraries', { concurrency: 4 }, () => {
+describe('groups with third-party members', { concurrency: 4 }, () => {
   for (const [library, start] of Object.entries(THEIRS)) {
     for (const assignor of ['cooperative-sticky', 'range'] as const) {
       for (const first of ['ours', 'theirs'] as const) {
@@ -150,7 +150,7 @@ describe('groups of several libraries', { concurrency: 4 }, () => {
         .CONSUMER_GROUP_HEARTBEAT,
     );
     if (version === undefined || cluster.feature('group.version') < 1) {
-      t.skip('these brokers do not have it');
+      t.skip('these brokers do not support the consumer protocol');
       return;
     }
     const topic = under.uniqueName('mixed');

@@ -110,7 +110,7 @@ class GroupWorld {
       network.cut(victim.name, BROKER_HOST);
     } else if (action === 6) {
       const ms = random.integer(2 * SESSION);
-      this.ledger.story.push(`part ${victim.name} for ${ms}`);
+      this.ledger.story.push(`partition ${victim.name} for ${ms} ms`);
       network.partition(victim.name, BROKER_HOST);
       this.#world.scheduler.clock.setTimer(ms, () => network.heal(victim.name, BROKER_HOST));
     } else {
@@ -153,7 +153,7 @@ async function run(seed: number, options: GroupOptions): Promise<readonly string
       assert.equal(groups.ledger.owners.size, TOPICS.length * PARTITIONS, 'every partition has an owner');
       const sizes = groups.members.map(({ name }) => groups.ledger.ownedBy(name).length);
       if (options.assignors[0] === 'cooperative-sticky') {
-        assert.ok(Math.max(...sizes) - Math.min(...sizes) <= 1, `the shares are even: ${sizes.join(', ')}`);
+        assert.ok(Math.max(...sizes) - Math.min(...sizes) <= 1, `the assignment must be balanced: ${sizes.join(', ')}`);
       }
       for (const { name, membership } of groups.members) {
         assert.equal(groups.ledger.states.get(name)?.state, 'running');
@@ -179,11 +179,11 @@ async function run(seed: number, options: GroupOptions): Promise<readonly string
 const SEEDS = Number(process.env['GROUP_SEEDS'] ?? 12);
 
 for (const assignors of [['cooperative-sticky'], ['range'], ['cooperative-sticky', 'range']] as const) {
-  test(`no partition has two owners, and all have one in the end: ${assignors.join(', ')}`, async () => {
+  test(`no partition has two owners, and each has one at the end: ${assignors.join(', ')}`, async () => {
     for (let seed = 1; seed <= SEEDS; seed++) await run(seed, { ...OPTIONS, assignors });
   });
 }
 
-test('one seed is one story', async () => {
+test('is deterministic for a given seed', async () => {
   assert.deepEqual(await run(3, OPTIONS), await run(3, OPTIONS));
 });

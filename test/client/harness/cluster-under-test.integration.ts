@@ -4,7 +4,7 @@ import { connect } from 'node:net';
 import { test } from 'node:test';
 import { clusterUnderTest } from '../cluster-under-test.ts';
 
-test('every broker of the cluster under test takes connections', async () => {
+test('every broker of the test cluster accepts connections', async () => {
   await using cluster = await clusterUnderTest();
   assert.ok(cluster.brokers.length > 0);
   for (const broker of cluster.brokers) {
@@ -19,7 +19,7 @@ test('every broker of the cluster under test takes connections', async () => {
   }
 });
 
-test('a unique name is one that was not given before', async () => {
+test('uniqueName never returns the same name twice', async () => {
   await using cluster = await clusterUnderTest();
   const names = [cluster.uniqueName('orders'), cluster.uniqueName('orders')];
   assert.notEqual(names[0], names[1]);

@@ -27,7 +27,7 @@ export async function installRelease({
     } catch (error) {
       const said = (error as Error).message;
       const reason = /Could not (?:find|transfer) artifact \S+/.exec(said)?.[0] ?? said;
-      throw new Error(`Kafka ${version} cannot be had: Maven says: ${reason}`, { cause: error });
+      throw new Error(`Cannot download Kafka ${version} with Maven: ${reason}`, { cause: error });
     }
   });
   return { java, classPath: join(libraries, '*') };

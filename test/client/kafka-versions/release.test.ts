@@ -18,5 +18,5 @@ void describe('kafkaRelease', () => {
     );
 
   for (const version of ['', '4', '4.0', 'v4.0.2', '4.0.2/x', '2.0.1', '1.1.1'])
-    void it(`refuses '${version}'`, () => assert.throws(() => kafkaRelease(version), Error));
+    void it(`rejects '${version}'`, () => assert.throws(() => kafkaRelease(version), Error));
 });

@@ -24,11 +24,11 @@ const FIRST_WITH_KRAFT = [3, 3] as const;
 export function kafkaRelease(version: string): KafkaRelease {
   const [, major, minor] = /^(\d+)\.(\d+)\.\d+$/.exec(version) ?? [];
   if (major === undefined || minor === undefined)
-    throw new Error(`${version}: not a version of Kafka, such as 2.8.2 or 4.0.2`);
+    throw new Error(`${version} is not a Kafka version such as 2.8.2 or 4.0.2`);
   const since = ([wantedMajor, wantedMinor]: readonly [number, number]): boolean =>
     Number(major) > wantedMajor || (Number(major) === wantedMajor && Number(minor) >= wantedMinor);
   if (!since(OLDEST))
-    throw new Error(`${version}: the oldest Kafka that the client speaks with is ${OLDEST.join('.')}`);
+    throw new Error(`Kafka ${version} is not supported. The client requires ${OLDEST.join('.')} or later.`);
   return {
     version,
     artifact: since(FIRST_WITH_SCALA_2_13) ? 'kafka_2.13' : 'kafka_2.12',

@@ -39,7 +39,7 @@ describe('compression within transactions', { timeout: 120_000 }, () => {
     );
   }
 
-  it('the first send says it, whatever the transaction before had', async () => {
+  it('uses the compression of the first send, regardless of the previous transaction', async () => {
     const producer = scene.kafka.producer({ transactionalId: scene.uniqueName('tx'), idempotent: true });
     await producer.connect();
     const value = 'x'.repeat(50_000);
@@ -61,7 +61,7 @@ describe('compression within transactions', { timeout: 120_000 }, () => {
     assert.ok(plain > 50_000 && first < 2_000 && second < 2_000, sizes.join(', '));
   });
 
-  it('an aborted one and one without messages end, and the next begins', async () => {
+  it('starts a new transaction after an aborted or empty one', async () => {
     const topic = await scene.topic();
     const producer = scene.kafka.producer({ transactionalId: scene.uniqueName('tx'), idempotent: true });
     await producer.connect();

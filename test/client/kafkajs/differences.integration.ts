@@ -12,7 +12,7 @@ import { readAll, sceneOf, type Scene } from './scene.ts';
 
 const { CompressionTypes, KafkaJSProtocolError } = ours;
 
-describe('where ours differs from kafkajs', { timeout: 120_000 }, () => {
+describe('differences from KafkaJS', { timeout: 120_000 }, () => {
   let cluster: ClusterUnderTest;
   let scene: Scene;
   before(async () => {
@@ -31,9 +31,9 @@ describe('where ours differs from kafkajs', { timeout: 120_000 }, () => {
     await producer.disconnect();
   }
 
-  it('all compressions are there without plug-ins, and those assigned are not asked', async () => {
+  it('supports all codecs without plugins and ignores registered codecs', async () => {
     const topic = await scene.topic();
-    ours.CompressionCodecs[CompressionTypes.ZSTD] = () => assert.fail('not asked');
+    ours.CompressionCodecs[CompressionTypes.ZSTD] = () => assert.fail('a registered codec must not be called');
     const producer = scene.kafka.producer();
     await producer.connect();
     const { None, GZIP, Snappy, LZ4, ZSTD } = CompressionTypes;
@@ -43,7 +43,7 @@ describe('where ours differs from kafkajs', { timeout: 120_000 }, () => {
     assert.equal((await readAll(scene, topic, 5)).length, 5);
   });
 
-  it('a partition that fails does not stop the others', async () => {
+  it('a failing partition does not block the others', async () => {
     const topic = await scene.topic(2);
     await sent(topic, ['bad'], 0);
     await sent(topic, ['good 1', 'good 2'], 1);
@@ -68,7 +68,7 @@ describe('where ours differs from kafkajs', { timeout: 120_000 }, () => {
     assert.deepEqual(read, ['good 1', 'good 2']);
   });
 
-  it('fromBeginning may differ from topic to topic, and holds for topics without a committed offset', async () => {
+  it('applies fromBeginning per topic when there is no committed offset', async () => {
     const [early, late] = [await scene.topic(), await scene.topic()];
     await sent(early, ['early 1']);
     await sent(late, ['late 1']);
@@ -93,7 +93,7 @@ describe('where ours differs from kafkajs', { timeout: 120_000 }, () => {
     assert.ok(!read.includes('late 1'), read.join(', '));
   });
 
-  it('a pattern finds topics that come later', async () => {
+  it('a pattern subscription includes topics that are created later', async () => {
     const prefix = scene.uniqueName('pattern');
     const admin = scene.kafka.admin();
     await admin.connect();
@@ -117,7 +117,7 @@ describe('where ours differs from kafkajs', { timeout: 120_000 }, () => {
     await admin.disconnect();
   });
 
-  it('a program that is wrong is not tried again, and the consumer stays down', async () => {
+  it('does not retry or restart after a programming error', async () => {
     const topic = await scene.topic();
     await sent(topic, ['x']);
     const consumer = scene.kafka.consumer({ groupId: scene.uniqueName('group') });
@@ -135,7 +135,7 @@ describe('where ours differs from kafkajs', { timeout: 120_000 }, () => {
     assert.equal(payload.error.name, 'KafkaJSNonRetriableError');
   });
 
-  it('a handler may await the end of its own consumer, and what it processed is committed', async () => {
+  it('a handler can await disconnect() of its own consumer, and its message is committed', async () => {
     const topic = await scene.topic();
     await sent(topic, ['first', 'second']);
     const groupId = scene.uniqueName('group');
@@ -162,7 +162,7 @@ describe('where ours differs from kafkajs', { timeout: 120_000 }, () => {
     assert.equal(committed!.partitions[0]!.offset, '1');
   });
 
-  it('the client`s channels tell of each message that is processed', async () => {
+  it('publishes each processed message on the diagnostics channel', async () => {
     const topic = await scene.topic();
     await sent(topic, ['first', 'second']);
     const told: string[] = [];
@@ -179,7 +179,7 @@ describe('where ours differs from kafkajs', { timeout: 120_000 }, () => {
     );
   });
 
-  it('errors of a broker have its name and number, and the client`s own error as cause', async () => {
+  it('a broker error has its type and code, and the client error as its cause', async () => {
     const admin = scene.kafka.admin();
     await admin.connect();
     await assert.rejects(admin.deleteTopics({ topics: [scene.uniqueName('no')] }), (error: unknown) => {
@@ -191,7 +191,7 @@ describe('where ours differs from kafkajs', { timeout: 120_000 }, () => {
     await admin.disconnect();
   });
 
-  it('a cluster that is not there is told after the retries', async () => {
+  it('reports an unreachable cluster after the retries', async () => {
     const kafka = new ours.Kafka({
       brokers: ['127.0.0.1:1'],
       logLevel: ours.logLevel.NOTHING,

@@ -35,7 +35,7 @@ const NEEDS: Readonly<Record<string, Needs>> = {
 /** Removes undefined values, in which the two libraries may differ. */
 const plain = (value: unknown): unknown => JSON.parse(JSON.stringify(value ?? null));
 
-describe('kafkajs, one import changed', () => {
+describe('KafkaJS examples with only the import changed', () => {
   const real = realKafkajs();
   let cluster: ClusterUnderTest;
   before(async () => {

@@ -22,7 +22,7 @@ interface Member {
   assigned: number[];
 }
 
-describe('a group of kafkajs and ours', () => {
+describe('a group with both KafkaJS members and ours', () => {
   const real = realKafkajs();
   let cluster: ClusterUnderTest;
   before(async () => {

@@ -46,7 +46,7 @@ async function comesTo(
   await Promise.all([second, producer, admin].map((one) => one.disconnect()));
 }
 
-test('a message that the first member failed to process', { timeout: 60_000 }, () =>
+test('redelivers a message that the first member failed to process', { timeout: 60_000 }, () =>
   comesTo(async (consumer, begun, send) => {
     const crashed = new Promise((resolve) => consumer.on(consumer.events.CRASH, resolve));
     await consumer.run({ eachMessage: () => Promise.reject(new Error('out of order')) });
@@ -57,7 +57,7 @@ test('a message that the first member failed to process', { timeout: 60_000 }, (
   }),
 );
 
-test('a message that came while nobody was there', { timeout: 60_000 }, () =>
+test('delivers a message that arrived while the group was empty', { timeout: 60_000 }, () =>
   comesTo(async (consumer, begun, send) => {
     await consumer.run({ eachMessage: async () => {} });
     await begun();
@@ -66,7 +66,7 @@ test('a message that came while nobody was there', { timeout: 60_000 }, () =>
   }),
 );
 
-test('a message that came after the first member had stopped at once', { timeout: 60_000 }, () =>
+test('delivers a message that arrived after the first member stopped immediately', { timeout: 60_000 }, () =>
   comesTo(async (consumer, begun, send) => {
     await consumer.run({ eachMessage: async () => {} });
     await consumer.disconnect();

@@ -11,7 +11,7 @@ import { LeapingProcess } from './leaping-process.ts';
 
 /** The time for six connection attempts with their backoffs, plus one that was in flight. */
 const GIVEN_UP = 18_000;
-const WHO = /kafka-in-docker\.invalid:9092.*The cluster tells its clients .*advertised\.listeners/;
+const WHO = /kafka-in-docker\.invalid:9092.*The broker advertises .*advertised\.listeners/;
 
 interface Failure extends Error {
   readonly cause?: Error & { readonly code?: string };
@@ -19,7 +19,7 @@ interface Failure extends Error {
 
 const failure = (call: Promise<unknown>): Promise<Failure> =>
   call.then(
-    () => assert.fail('it did not fail'),
+    () => assert.fail('the call should have failed'),
     (error: Failure) => error,
   );
 
@@ -33,7 +33,7 @@ const misadvertised = (): Promise<TestBroker> =>
     settings: { 'advertised.listeners': 'PLAINTEXT://kafka-in-docker.invalid:9092' },
   });
 
-test('a send to a host that cannot be found says which, and who named it', async () => {
+test('a send to an unresolvable advertised host names the host and its origin', async () => {
   using time = new LeapingProcess();
   await using broker = await misadvertised();
   const producer = client(broker).producer();
@@ -47,11 +47,11 @@ test('a send to a host that cannot be found says which, and who named it', async
   assert.ok(passed() < GIVEN_UP, `${passed()} ms`);
   const again = passed();
   assert.match((await failure(send())).message, WHO);
-  assert.ok(passed() - again < 5_000, 'once it is given up, at the next try');
+  assert.ok(passed() - again < 5_000, 'later sends must fail after one attempt');
   await producer.disconnect();
 });
 
-test('so does a transaction, twice', async () => {
+test('starting a transaction fails with the same error each time', async () => {
   using time = new LeapingProcess();
   await using broker = await misadvertised();
   const producer = client(broker).producer({ transactionalId: 'shop' });
@@ -62,7 +62,7 @@ test('so does a transaction, twice', async () => {
   await producer.disconnect();
 });
 
-test('so does the admin, in place of an error for each topic', async () => {
+test('an admin call throws that error instead of per-topic errors', async () => {
   using time = new LeapingProcess();
   await using broker = await misadvertised();
   const admin = client(broker).admin();
@@ -74,7 +74,7 @@ test('so does the admin, in place of an error for each topic', async () => {
   await admin.disconnect();
 });
 
-test('a consumer crashes with it, and has not joined its group', async () => {
+test('a consumer crashes with that error without joining its group', async () => {
   using time = new LeapingProcess();
   await using broker = await misadvertised();
   const consumer = client(broker).consumer({ groupId: 'g', retry: { restartOnFailure: async () => false } });
@@ -92,7 +92,7 @@ test('a consumer crashes with it, and has not joined its group', async () => {
   assert.deepEqual(joined, []);
 });
 
-test('disconnect without brokers ends in time, and a send that was not stored fails', async () => {
+test('disconnect finishes in time without brokers and fails pending sends', async () => {
   using time = new LeapingProcess();
   await using broker = await startBroker({ clock: 'manual', topics: { orders: 1 } });
   const producer = client(broker).producer();

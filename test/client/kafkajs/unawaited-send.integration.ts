@@ -7,7 +7,7 @@ import { connect } from '@moldau/client';
 import { Kafka, logLevel } from '@moldau/kafkajs';
 import { startBroker } from '@moldau/testing';
 
-test('what was sent just before `disconnect` is stored', async () => {
+test('stores a message that was sent just before disconnect()', async () => {
   await using broker = await startBroker({ topics: { orders: 1 } });
   const producer = new Kafka({ brokers: broker.brokers, logLevel: logLevel.NOTHING }).producer();
   await producer.connect();

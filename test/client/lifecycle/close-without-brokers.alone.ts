@@ -32,23 +32,23 @@ async function closed(work: (kafka: Kafka) => Promise<unknown>): Promise<KafkaEr
 
 const GROUP = { topics: ['orders'], group: 'g', from: 'earliest', sessionTimeout: 600_000 } as const;
 
-test('a consumer with something to commit tells that it could not commit', async () => {
+test('reports that the final commit of a consumer failed', async () => {
   const error = await closed(async (kafka) => {
     const consumer = kafka.consumer({ ...GROUP, autoCommit: { interval: 600_000 } });
     for await (const { offset } of consumer) if (offset === 1) break;
   });
   assert.equal(error?.code, 'TIMED_OUT');
-  assert.match(error.message, /last commit/);
+  assert.match(error.message, /final commit/);
 });
 
-test('a consumer that is just joining its group', async () => {
+test('closes in time while a consumer is joining its group', async () => {
   await closed(async (kafka) => {
     kafka.consumer(GROUP).start();
     await new Promise(setImmediate);
   });
 });
 
-test('handlers that are sending when the brokers vanish', async () => {
+test('reports unacknowledged records that handlers were sending', async () => {
   const calls: Promise<unknown>[] = [];
   const error = await closed(async (kafka) => {
     const producer = kafka.producer({ linger: 60_000, eager: false });
@@ -68,7 +68,7 @@ test('handlers that are sending when the brokers vanish', async () => {
   await Promise.all(calls);
 });
 
-test('a transaction of exactlyOnce', async () => {
+test('closes in time during an exactlyOnce transaction', async () => {
   const calls: Promise<unknown>[] = [];
   await closed(async (kafka) => {
     const begun = Promise.withResolvers<void>();
@@ -83,7 +83,7 @@ test('a transaction of exactlyOnce', async () => {
   await Promise.all(calls);
 });
 
-test('a call of the admin', async () => {
+test('closes in time during an admin call', async () => {
   const calls: Promise<unknown>[] = [];
   await closed(async (kafka) => {
     calls.push(kafka.admin.topics.create({ topic: 'more', partitions: 1 }).catch(String));

@@ -33,7 +33,7 @@ async function committed(topic: string, group: string): Promise<number | undefin
   return (await consumer.committed())[0]?.offset;
 }
 
-test('handlers that are in work can still send: their records are neither failed nor skipped', async () => {
+test('running handlers can still send while the client closes', async () => {
   const kafka = connect({ brokers: under.brokers });
   const [topic, group] = [await filled(kafka), under.uniqueName('close-group')];
   const output = await filled(kafka);
@@ -61,7 +61,7 @@ test('handlers that are in work can still send: their records are neither failed
   for (let offset = 0; offset < end; offset++) assert.ok(copied.has(offset), `${offset} was not copied`);
 });
 
-test('a loop gets nothing more once its consumer is closing', async () => {
+test('a loop receives no more records once its consumer is closing', async () => {
   await using kafka = connect({ brokers: under.brokers });
   const [topic, group] = [await filled(kafka), under.uniqueName('close-group')];
   const consumer = kafka.consumer({ topics: [topic], group, from: 'earliest' });

@@ -8,7 +8,7 @@ import { connect } from '@moldau/client';
 
 import { clusterUnderTest } from '../cluster-under-test.ts';
 
-test('when it is aborted, what was processed is committed and what was sent is stored', async () => {
+test('aborting the signal commits processed records and flushes pending sends', async () => {
   await using under = await clusterUnderTest();
   const [topic, group] = [under.uniqueName('signal'), under.uniqueName('signal-group')];
   const shutdown = new AbortController();

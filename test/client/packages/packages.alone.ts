@@ -68,14 +68,14 @@ async function packagesNamedBy(files: readonly string[], folder: string): Promis
 
 // Each test runs its own process on the shared installation, so they can run concurrently.
 void describe('the packages', { concurrency: 4 }, () => {
-  void test('a program in JavaScript runs', async () => {
+  void test('a JavaScript program runs', async () => {
     const program = readFileSync(join(import.meta.dirname, 'installed-program.ts'), 'utf8');
     writeFileSync(join(project, 'program.js'), stripTypeScriptTypes(program));
     const said = await runCommand(process.execPath, ['program.js'], { cwd: project });
     assert.equal(said, 'stored at 0\no-1 TWELVE\n');
   });
 
-  void test('a CommonJS program runs, with a loader that has no ES modules, as that of Jest', async () => {
+  void test('a CommonJS program runs without ES module support, as in Jest', async () => {
     const program = `const { Kafka } = require('@moldau/kafkajs');
     const { startBroker } = require('@moldau/testing');
     startBroker().then(async (broker) => {
@@ -92,7 +92,7 @@ void describe('the packages', { concurrency: 4 }, () => {
     );
   });
 
-  void test('programs in TypeScript compile', async () => {
+  void test('TypeScript programs compile', async () => {
     const files = ['installed-program.ts', 'bundled-program.ts'];
     for (const file of files) copyFileSync(join(import.meta.dirname, file), join(project, file));
     const settings = {
@@ -111,7 +111,7 @@ void describe('the packages', { concurrency: 4 }, () => {
     await runCommand(join(root, 'node_modules', '.bin', 'tsc'), ['-p', project], { deadlineMs: LIMIT_MS });
   });
 
-  void test('the packages are installed as copies, with neither sources nor tests in them', () => {
+  void test('the packages are installed as copies, without sources or tests', () => {
     for (const name of PUBLISHED) {
       const installed = join(project, 'node_modules', '@moldau', name);
       assert.ok(!lstatSync(installed).isSymbolicLink(), name);
@@ -119,7 +119,7 @@ void describe('the packages', { concurrency: 4 }, () => {
     }
   });
 
-  void test('a package names every other one that its code needs: not every installer puts those where it finds them', async () => {
+  void test('each package declares all packages that its code imports', async () => {
     for (const name of PUBLISHED) {
       const installed = join(project, 'node_modules', '@moldau', name);
       const { dependencies, optionalDependencies } = JSON.parse(
@@ -136,7 +136,7 @@ void describe('the packages', { concurrency: 4 }, () => {
     }
   });
 
-  void test('on a Node that is too old a package says so', async () => {
+  void test('each package reports an unsupported Node version', async () => {
     const libraries = PUBLISHED.filter((name) => name !== 'cli').map((name) => `@moldau/${name}`);
     const program = `${AS_OLD_NODE}
     for (const name of ${JSON.stringify(libraries)})
@@ -148,7 +148,7 @@ void describe('the packages', { concurrency: 4 }, () => {
     );
   });
 
-  void test('esbuild puts a program into one file, CommonJS by its defaults: it runs away from node_modules', async () => {
+  void test('a CommonJS bundle from esbuild runs without node_modules', async () => {
     const esbuild = join(root, 'node_modules', '.bin', 'esbuild');
     const options = ['--bundle', '--platform=node', '--log-level=warning'];
     await runsAlone('esbuild.cjs', (program, bundle) =>
@@ -156,7 +156,7 @@ void describe('the packages', { concurrency: 4 }, () => {
     );
   });
 
-  void test('rollup puts a program into one file, an ES module: it runs away from node_modules', async () => {
+  void test('an ES module bundle from rollup runs without node_modules', async () => {
     const rollup = join(project, 'node_modules', '.bin', 'rollup');
     const options = ['--plugin', 'node-resolve', '--inlineDynamicImports', '--no-treeshake', '--silent'];
     await runsAlone('rollup.mjs', (program, bundle) =>
@@ -164,7 +164,7 @@ void describe('the packages', { concurrency: 4 }, () => {
     );
   });
 
-  void test('the command serves, administers, sends, reads and traces', async (t) => {
+  void test('the CLI serves, administers, produces, consumes and traces', async (t) => {
     const moldau = join(project, 'node_modules', '.bin', 'moldau');
     assert.match(await runCommand(moldau, ['--help'], { cwd: project }), /serve/);
     const broker = await background(t, moldau, ['serve', '--listen', '127.0.0.1:0', '--data', 'data']);
@@ -226,7 +226,7 @@ async function background(t: TestContext, command: string, args: readonly string
     child.stdout.on('data', read);
     child.stderr.on('data', read);
     child.once('error', reject);
-    child.once('exit', () => reject(new Error(`it ended: ${said}`)));
+    child.once('exit', () => reject(new Error(`the process exited: ${said}`)));
   });
   return { address, said: () => said };
 }

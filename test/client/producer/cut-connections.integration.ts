@@ -20,7 +20,7 @@ before(async () => {
 after(() => under.close());
 
 for (const compression of ['none', 'lz4'] as const) {
-  test(`with compression ${compression}`, async () => {
+  test(`stores each record once despite disconnects, with compression ${compression}`, async () => {
     const network = new CuttingNetwork();
     const cluster = openCluster({ brokers: under.brokers, runtime: { network } });
     const producer = createProducer(cluster, {
@@ -41,7 +41,7 @@ for (const compression of ['none', 'lz4'] as const) {
       const result = await producer.sendMany(name, records());
       assert.equal(result.records, RECORDS);
       assert.ok(network.cuts > 0);
-      assert.ok(producer.status.retries > 0, 'nothing had to be sent again');
+      assert.ok(producer.status.retries > 0, 'expected at least one retry');
       assert.equal(producer.status.bufferedBytes, 0);
       for (let partition = 0; partition < PARTITIONS; partition++) {
         const stored = await storedRecords(cluster, name, partition);

@@ -25,7 +25,7 @@ before(async () => {
 
 after(() => under.close());
 
-test('what is sent after minutes of silence is stored, and no repetition of what was sent before', async () => {
+test('records sent after a long idle period are not mistaken for duplicates', async () => {
   const clock = new HastyClock({ holdsProcess: true });
   await using kafka = connect({
     brokers: under.brokers,

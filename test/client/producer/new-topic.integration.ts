@@ -25,7 +25,7 @@ after(async () => {
   await under.close();
 });
 
-test('a burst into a topic that was just made is stored once and in order', async () => {
+test('stores a burst to a newly created topic once and in order', async () => {
   for (let round = 0; round < TOPICS; round++) {
     const topic = under.uniqueName('new-topic');
     await using producer = kafka.producer({ batchSize: 2_000 });

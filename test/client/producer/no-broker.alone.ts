@@ -13,7 +13,7 @@ import { LeapingClock } from '../leaping-clock.ts';
 const MAX_BLOCK = 60_000;
 const DELIVERY_TIMEOUT = 120_000;
 
-test('a record for a partition that is not known waits for maxBlock, no longer', async () => {
+test('a record for an unknown partition times out after maxBlock', async () => {
   await using broker = await startBroker({ topics: { orders: 1 } });
   const clock = new LeapingClock();
   await using kafka = connect({ brokers: broker.brokers, runtime: { clock } });
@@ -33,7 +33,7 @@ test('a record for a partition that is not known waits for maxBlock, no longer',
   await assert.rejects(producer.send('orders', { value: 'behind' }), { code: 'TIMED_OUT' });
 });
 
-test('a signal that serves many sends keeps nothing of them', async () => {
+test('does not leak listeners on a signal that many sends share', async () => {
   await using broker = await startBroker({ topics: { orders: 1 } });
   await using kafka = connect({ brokers: broker.brokers });
   await using producer = kafka.producer({ bufferMemory: 4096, batchSize: 1024 });
@@ -44,7 +44,7 @@ test('a signal that serves many sends keeps nothing of them', async () => {
   assert.equal(getEventListeners(signal, 'abort').length, 0);
 });
 
-test('sendMany ends when its signal is aborted, whatever it waits for', async () => {
+test('sendMany stops on abort while waiting for responses or memory', async () => {
   await using broker = await startBroker({ topics: { orders: 1 } });
   const kafka = connect({ brokers: broker.brokers });
   const producer = kafka.producer({ bufferMemory: 100_000, batchSize: 10_000, closeTimeout: 0 });
@@ -61,7 +61,7 @@ test('sendMany ends when its signal is aborted, whatever it waits for', async ()
   await assert.rejects(kafka.close(), { name: 'UnacknowledgedRecords' });
 });
 
-test('a transaction that cannot begin says why no broker is reached', async () => {
+test('a transaction that cannot start reports the connection error', async () => {
   await using broker = await startBroker();
   await broker.stop();
   const clock = new LeapingClock();
@@ -72,12 +72,12 @@ test('a transaction that cannot begin says why no broker is reached', async () =
     producer.transaction(() => {}),
     {
       code: 'TIMED_OUT',
-      message: /coordinator of shop .* within 60000 ms; the last try failed with CONNECTION_FAILED: /,
+      message: /coordinator of shop .* within 60000 ms; the last attempt failed with CONNECTION_FAILED: /,
     },
   );
 });
 
-test('a send that its signal ends says which host was not found, and who named it', async () => {
+test('an aborted send names the unresolvable advertised host', async () => {
   const settings = { 'advertised.listeners': 'PLAINTEXT://kafka-in-docker.invalid:9092' };
   await using broker = await startBroker({ topics: { orders: 1 }, settings });
   const kafka = connect({ brokers: broker.brokers });

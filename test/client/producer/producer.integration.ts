@@ -32,7 +32,7 @@ async function newTopic(partitions = 1, configs: Record<string, string> = {}): P
 }
 
 describe('send', () => {
-  it('stores key, value, headers and timestamp as given, and says where', async () => {
+  it('stores the key, value, headers and timestamp and returns the position', async () => {
     const name = await newTopic(3);
     await using producer = createProducer(cluster);
     const headers = [
@@ -57,7 +57,7 @@ describe('send', () => {
     );
   });
 
-  it('keeps the order of calls, and every promise has its own offset', async () => {
+  it('preserves the call order and returns a distinct offset for each record', async () => {
     const name = await newTopic();
     await using producer = createProducer(cluster, { batchSize: 1000 });
     const sent = await Promise.all(
@@ -74,7 +74,7 @@ describe('send', () => {
     );
   });
 
-  it('takes typed topics, refuses what the serde refuses and harms nothing else', async () => {
+  it('rejects only the record that the serde of a typed topic cannot serialize', async () => {
     const words = topic(await newTopic(), { value: string() });
     await using producer = createProducer(cluster);
     const good = producer.send(words, { value: 'yes' });
@@ -86,7 +86,7 @@ describe('send', () => {
     assert.equal((await good).offset, 0);
   });
 
-  it('refuses a record that is larger than a request, and tells which setting of the topic a broker minded', async () => {
+  it('rejects an oversized record and names the topic config in the hint', async () => {
     const name = await newTopic(1, { 'max.message.bytes': '2000' });
     await using producer = createProducer(cluster);
     await assert.rejects(producer.send(name, { value: 'x'.repeat(2_000_000) }), { code: 'RECORD_TOO_LARGE' });
@@ -99,7 +99,7 @@ describe('send', () => {
     assert.equal((await producer.send(name, { value: 'fits' })).offset, 0);
   });
 
-  it('splits a batch that the topic does not take', async () => {
+  it('splits a batch that exceeds the topic limit', async () => {
     const name = await newTopic(1, { 'max.message.bytes': '2000' });
     await using producer = createProducer(cluster);
     const sent = await Promise.all(
@@ -119,7 +119,7 @@ describe('send', () => {
     );
   });
 
-  it('tells of a partition that there is not, and of a topic that nobody has', async () => {
+  it('reports an unknown partition and an unknown topic', async () => {
     const name = await newTopic(2);
     await using producer = createProducer(cluster, { maxBlock: 1500, autoCreateTopics: false });
     await assert.rejects(producer.send(name, { value: 'v', partition: 2 }), {
@@ -150,7 +150,7 @@ describe('send', () => {
     });
   });
 
-  it('ends the wait of a caller whose signal is aborted', async () => {
+  it('rejects a send whose signal is already aborted', async () => {
     const name = await newTopic();
     await using producer = createProducer(cluster);
     await assert.rejects(producer.send(name, { value: 'v' }, { signal: AbortSignal.abort() }), {
@@ -158,7 +158,7 @@ describe('send', () => {
     });
   });
 
-  it('takes a record that waits out of the line when its signal is aborted', async () => {
+  it('removes a queued record when its signal is aborted', async () => {
     const name = await newTopic();
     await using producer = createProducer(cluster, { bufferMemory: 2000, batchSize: 1000 });
     const abort = new AbortController();
@@ -171,7 +171,7 @@ describe('send', () => {
     assert.equal((await storedRecords(cluster, name, 0)).length, 5);
   });
 
-  it('lets subscribers of the send channel add headers, and tells them the offset', async () => {
+  it('lets subscribers of the send channel add headers and observe the offset', async () => {
     const name = await newTopic();
     const offsets: (number | undefined)[] = [];
     const handlers = {
@@ -201,7 +201,7 @@ describe('send', () => {
 
 describe('many records', () => {
   for (const compression of ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const) {
-    it(`sendMany with ${compression}: all of them, in order, within little memory`, async () => {
+    it(`sendMany with ${compression} stores all records in order with a small buffer`, async () => {
       const name = await newTopic();
       await using producer = createProducer(cluster, {
         compression,
@@ -225,7 +225,7 @@ describe('many records', () => {
     });
   }
 
-  it('without keys, records spread over all partitions', async () => {
+  it('spreads records without keys over all partitions', async () => {
     const name = await newTopic(4);
     await using producer = createProducer(cluster, { batchSize: 2000 });
     const result = await producer.sendMany(
@@ -239,7 +239,7 @@ describe('many records', () => {
     for (const { records } of result.partitions) assert.ok(records > 600, `${records} of 5000`);
   });
 
-  it('takes async iterables, and streams by pipeline and pipeTo', async () => {
+  it('accepts async iterables, and streams through pipeline and pipeTo', async () => {
     const name = await newTopic();
     await using producer = createProducer(cluster);
     async function* some(from: number): AsyncGenerator<{ value: string }> {
@@ -255,7 +255,7 @@ describe('many records', () => {
     );
   });
 
-  it('flush hurries a long linger, close waits for what was sent and then refuses', async () => {
+  it('flush skips the linger, and close drains pending sends and rejects new ones', async () => {
     const name = await newTopic();
     const producer = createProducer(cluster, { linger: 60_000, eager: false });
     const first = producer.send(name, { value: 'first' });

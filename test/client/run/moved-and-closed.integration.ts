@@ -38,7 +38,7 @@ function text(value: Uint8Array | null): string {
   return new TextDecoder().decode(value ?? undefined);
 }
 
-test('a seek back while a handler is in work: the replay is not committed before it was processed', async () => {
+test('after a backward seek during a handler, replayed records are committed only once processed', async () => {
   const { topic, group } = await scene(['a', 'b', 'c', 'd']);
   const consumer = kafka.consumer({ topics: [topic], group, from: 'earliest', autoCommit: { interval: 50 } });
   const called: string[] = [];
@@ -70,7 +70,7 @@ test('a seek back while a handler is in work: the replay is not committed before
   await inReplay.promise;
   await consumer.commit();
   const [committed] = await consumer.committed();
-  assert.equal(committed?.offset, 0, 'a crash now reads everything again, as was asked for');
+  assert.equal(committed?.offset, 0, 'a crash at this point must replay all records');
   letReplay.resolve();
   while (called.length < 7) await sleep(20);
   await consumer.close();
@@ -78,7 +78,7 @@ test('a seek back while a handler is in work: the replay is not committed before
   assert.deepEqual(called, ['a', 'b', 'c', 'a', 'b', 'c', 'd']);
 });
 
-test('a consumer that its handler closes: its record is committed, the others are left to the group', async () => {
+test('when a handler closes the consumer, its record is committed and later records are not', async () => {
   const { topic, group } = await scene(['a', 'b', 'end', 'x']);
   const began = performance.now();
   const seen: string[] = [];
@@ -100,7 +100,7 @@ test('a consumer that its handler closes: its record is committed, the others ar
   }
 });
 
-test('a client that is closed by a handler, of run and of exactlyOnce', async (t) => {
+test('a handler of run or exactlyOnce can close the client', async (t) => {
   if (await skipWithout(t, under.brokers, { TxnOffsetCommit: 3 })) return;
   const { topic, group } = await scene(['a', 'b']);
   const began = performance.now();

@@ -33,7 +33,7 @@ async function filled(): Promise<string> {
   return topic;
 }
 
-test('what a run took ahead and did not process comes to the next one', async () => {
+test('the next run receives records that were prefetched but not processed', async () => {
   const topic = await filled();
   await using consumer = kafka.consumer({
     topics: [topic],
@@ -58,7 +58,7 @@ test('what a run took ahead and did not process comes to the next one', async ()
   );
 });
 
-test('a run that ended with the error of its handler begins again with that record, and so does a loop', async () => {
+test('after a handler error, the next run or loop starts with the failed record', async () => {
   const topic = await filled();
   await using consumer = kafka.consumer({
     topics: [topic],

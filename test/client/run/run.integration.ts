@@ -36,7 +36,7 @@ async function newTopic(partitions: number): Promise<string> {
   return name;
 }
 
-test('order by key: each key in order, retries in place, dead letters for what fails and for what a serde refuses', async () => {
+test('order by key: keeps each key in order, retries in place, and dead-letters handler and serde failures', async () => {
   const [input, letters] = [await newTopic(3), await newTopic(1)];
   const group = under.uniqueName('run-group');
   for (let i = 0; i < 300; i++)
@@ -95,7 +95,7 @@ test('order by key: each key in order, retries in place, dead letters for what f
   assert.deepEqual(of('trace'), ['abc', undefined]);
 });
 
-test('stop: what was behind the failed record is read again by the next run', async () => {
+test('stop: the next run resumes at the failed record', async () => {
   const input = await newTopic(1);
   const group = under.uniqueName('run-group');
   for (let i = 0; i < 20; i++) void producer.send(input, { value: String(i) });
@@ -131,7 +131,7 @@ test('stop: what was behind the failed record is read again by the next run', as
   );
 });
 
-test('a handler that never ends keeps its partition, its group and its membership; others go on', async () => {
+test('a stuck handler keeps its assignment and membership while other partitions progress', async () => {
   const input = await newTopic(2);
   const group = under.uniqueName('run-group');
   for (let i = 0; i < 10; i++) void producer.send(input, { partition: i % 2, value: String(i) });

@@ -61,7 +61,7 @@ async function send(name: string, partition: number, value: string): Promise<voi
 }
 
 describe('share groups', () => {
-  test('a broker without them says what is needed', async (t) => {
+  test('reports the requirements if the broker does not support them', async (t) => {
     if (shares) return t.skip('this broker has share groups');
     await using consumer = createShareConsumer(cluster, { group: 'g', topics: ['t'] });
     await assert.rejects(consumer[Symbol.asyncIterator]().next(), {
@@ -71,7 +71,7 @@ describe('share groups', () => {
     assert.equal(consumer.status.state, 'failed');
   });
 
-  test('records are accepted one after the other, over several partitions', async (t) => {
+  test('accepts records one by one across several partitions', async (t) => {
     if (!shares) return t.skip('no share groups');
     const { texts, group } = await prepared(20, 3);
     const results: AcknowledgeResult[] = [];
@@ -109,7 +109,7 @@ describe('share groups', () => {
     );
   });
 
-  test('what is released comes again, what is rejected does not, what is accepted does not', async (t) => {
+  test('redelivers released records but not accepted or rejected ones', async (t) => {
     if (!shares) return t.skip('no share groups');
     const { texts, group } = await prepared(3);
     await using consumer = createShareConsumer(cluster, { group, topics: [texts], acknowledge: 'explicit' });
@@ -133,7 +133,7 @@ describe('share groups', () => {
     }
   });
 
-  test('a loop that ends early gives its record back, and close gives back what was never handed out', async (t) => {
+  test('releases the current record when a loop exits, and undelivered records on close', async (t) => {
     if (!shares) return t.skip('no share groups');
     const { texts, group } = await prepared(5);
     const first = createShareConsumer(cluster, { group, topics: [texts] });
@@ -182,7 +182,7 @@ describe('share groups', () => {
     };
     await Promise.all([work(a, 'a'), work(b, 'b')]);
     assert.equal(seen.size, 40);
-    assert.equal(new Set(seen.values()).size, 2, 'both got some');
+    assert.equal(new Set(seen.values()).size, 2, 'both members must receive records');
   });
 
   test('a renewed record stays with its member', async (t) => {

@@ -35,7 +35,7 @@ export class CuttingNetwork implements Network {
   cutAll(): void {
     for (const connection of this.#open) {
       this.cuts++;
-      connection.destroy(new Error('cut by the test'));
+      connection.destroy(new Error('disconnected by the test'));
     }
   }
 }

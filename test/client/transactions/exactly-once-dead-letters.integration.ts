@@ -47,7 +47,7 @@ async function read(
   return found;
 }
 
-test('records that fail for good, and what a serde refuses, are dead letters; nothing is doubled or lost', async (t) => {
+test('dead-letters permanent handler failures and serde failures without loss or duplicates', async (t) => {
   if (await skipWithout(t, under.brokers, { TxnOffsetCommit: 3 })) return;
   const [input, output, letters] = [await newTopic(2), await newTopic(1), await newTopic(1)];
   const group = under.uniqueName('eo-letters-group');

@@ -36,7 +36,7 @@ async function filled(count: number, bytes: number): Promise<string> {
   return topic;
 }
 
-test("the consumer's automatic commits do not bring back positions that transactions have left behind", async (t) => {
+test('auto-commit does not overwrite offsets that transactions committed', async (t) => {
   if (await skipWithout(t, under.brokers, COMMITS_OF_MEMBERS)) return;
   const topic = await filled(100, 10);
   await using consumer = kafka.consumer({
@@ -61,7 +61,7 @@ test("the consumer's automatic commits do not bring back positions that transact
   assert.equal((await consumer.committed())[0]?.offset, 100);
 });
 
-test('more than the consumer may buffer goes through', async (t) => {
+test('processes more data than the consumer buffer holds', async (t) => {
   if (await skipWithout(t, under.brokers, COMMITS_OF_MEMBERS)) return;
   const count = 12_000;
   const topic = await filled(count, 1_000);
@@ -87,7 +87,7 @@ test('more than the consumer may buffer goes through', async (t) => {
   assert.equal(handled, count);
 });
 
-test('behind the markers of aborted transactions that follow the last record, the lag is 0', async (t) => {
+test('commits past the markers of trailing aborted transactions', async (t) => {
   if (await skipWithout(t, under.brokers, COMMITS_OF_MEMBERS)) return;
   const topic = await filled(3, 10);
   const aborts = kafka.producer({ transactionalId: under.uniqueName('eo-aborts') });

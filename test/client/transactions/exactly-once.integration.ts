@@ -88,7 +88,7 @@ class Copier {
           for (const { key, value } of records) void tx.send(names.output, { key, value });
           if (random.integer(4) === 0) {
             this.thrown++;
-            throw new Error('the handler has a bad moment');
+            throw new Error('injected handler failure');
           }
           this.copied += records.length;
         },
@@ -140,7 +140,7 @@ async function copied(protocol: Names['protocol']): Promise<void> {
   );
   assert(
     copiers.some((copier) => copier.network.cuts > 0),
-    'no connection was cut',
+    'no connection was broken',
   );
 }
 
@@ -152,12 +152,12 @@ async function until(holds: () => Promise<boolean>): Promise<void> {
   }
 }
 
-test('exactly once, classic group: cuts, throws and rebalances lose and double nothing', async (t) => {
+test('classic group: disconnects, handler errors and rebalances cause no loss or duplicates', async (t) => {
   // TxnOffsetCommit v3 identifies the member, so that the coordinator can fence former members (KIP-447).
   if (await skipWithout(t, under.brokers, { TxnOffsetCommit: 3 })) return;
   await copied('classic');
 });
-test('exactly once, KIP-848 group: cuts, throws and rebalances lose and double nothing', async (t) => {
+test('KIP-848 group: disconnects, handler errors and rebalances cause no loss or duplicates', async (t) => {
   await cluster.allTopics();
   if (cluster.feature('group.version') < 1) return t.skip('the brokers do not have KIP-848 groups');
   await copied('consumer');

@@ -55,7 +55,7 @@ function producer(transactionalId = under.uniqueName('tx-id')): TransactionalPro
 }
 
 describe('transactions', () => {
-  test('records of several partitions are read once the callback has returned, sends that nobody awaited too', async () => {
+  test('commits records in several partitions, including sends that were not awaited', async () => {
     const topic = await newTopic(3);
     await using p = producer();
     const result = await p.transaction(async (tx) => {
@@ -69,7 +69,7 @@ describe('transactions', () => {
     assert.deepEqual(values, Array.from({ length: 31 }, (_, i) => `v${i}`).sort());
   });
 
-  test('an error of the application aborts and passes unchanged; the next transaction is good', async () => {
+  test('aborts on an application error, rethrows it, and allows the next transaction', async () => {
     const topic = await newTopic(2);
     await using p = producer();
     const mine = new Error('not today');
@@ -87,7 +87,7 @@ describe('transactions', () => {
     );
   });
 
-  test('an empty transaction is nothing; a transaction in a transaction is refused; a send behind the end as well', async () => {
+  test('allows an empty transaction and rejects nesting and sending after the end', async () => {
     const topic = await newTopic(1);
     await using p = producer();
     await p.transaction(() => undefined);
@@ -104,7 +104,7 @@ describe('transactions', () => {
     assert.deepEqual(await readCommitted(cluster, topic, 1), ['one']);
   });
 
-  test('a send that fails aborts, although its error was caught; the callback is called once where that cannot help', async () => {
+  test('aborts without retrying after a permanent send failure, even if the error was caught', async () => {
     const topic = await newTopic(1);
     await using p = producer();
     let calls = 0;
@@ -119,7 +119,7 @@ describe('transactions', () => {
     assert.deepEqual(await readCommitted(cluster, topic, 1), ['after']);
   });
 
-  test('whoever begins last has the id: the one before is fenced, for good, and what it sent is aborted', async () => {
+  test('a new producer permanently fences the old one and aborts its transaction', async () => {
     const topic = await newTopic(1);
     const id = under.uniqueName('tx-id');
     await using first = producer(id);
@@ -142,7 +142,7 @@ describe('transactions', () => {
     assert.deepEqual(await readCommitted(cluster, topic, 1), ['first', 'second', 'third']);
   });
 
-  test("the caller's signal aborts", async () => {
+  test('aborts when the caller\'s signal is aborted', async () => {
     const topic = await newTopic(1);
     await using p = producer();
     const stop = new AbortController();
@@ -158,7 +158,7 @@ describe('transactions', () => {
     assert.deepEqual(await readCommitted(cluster, topic, 1), ['kept']);
   });
 
-  test('offsets are committed with the transaction, and not by one that aborts', async () => {
+  test('commits offsets only if the transaction commits', async () => {
     const topic = await newTopic(1);
     const group = under.uniqueName('tx-group');
     await using p = producer();
@@ -177,7 +177,7 @@ describe('transactions', () => {
     await assertOffsets(group, [5]);
   });
 
-  test('offsets of who is no member are not committed', async (t) => {
+  test('rejects offsets from a non-member', async (t) => {
     if (await skipWithout(t, under.brokers, { TxnOffsetCommit: 3 })) return;
     const topic = await newTopic(1);
     await using p = producer();
@@ -189,7 +189,7 @@ describe('transactions', () => {
     );
   });
 
-  test('by the older protocol, with partitions and groups that join by requests of their own', async () => {
+  test('works with transaction version 1, which adds partitions and groups explicitly', async () => {
     const topic = await newTopic(3);
     const group = under.uniqueName('tx-group');
     await using p = createTransactionalProducer(withoutTransactions2(cluster), {

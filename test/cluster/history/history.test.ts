@@ -48,8 +48,8 @@ const without =
     return all.filter((one) => !lines.includes(one));
   };
 
-describe('the history of a run', () => {
-  it('has nothing against a good one', () => {
+describe('History', () => {
+  it('reports no violations for a valid history', () => {
     assert.deepEqual(judge(GOOD), []);
   });
 
@@ -58,67 +58,67 @@ describe('the history of a run', () => {
     finds(without('R 8 end moved-0 1 tx-w/1'), /acknowledged records are lost: tx-w\/1/);
   });
 
-  it('finds a doubled record', () => {
+  it('finds a duplicated record', () => {
     finds((lines) => [...lines, 'R 8 end plain-0 2 w/1'], /stored 2 times: w\/1 at 2 of plain-0/);
   });
 
-  it('finds records in another order than they were sent in', () => {
+  it('finds reordered records', () => {
     const swapped = ['A 1 p-0 0 w/1', 'A 1 p-0 1 w/0', 'R 2 end p-0 0 w/1', 'R 2 end p-0 1 w/0'];
     assert.match(judge(swapped).join(), /out of order: w\/0 at 1 of p-0 comes after number 1/);
   });
 
-  it('finds an offset that was given twice', () => {
+  it('finds an offset that was assigned twice', () => {
     finds(
       (lines) => ['A 0 plain-0 1 other/0', ...lines],
       /offset 1 of plain-0 was other\/0, and w\/1 was ack/,
     );
     // A record that was never acknowledged, but was read and later disappeared.
     finds((lines) => ['R 0 group plain-0 1 other/0', ...lines], /offset 1 of plain-0 was other\/0/);
-    finds((lines) => ['R 0 group plain-0 9 other/0', ...lines], /1 records that group has read are gone/);
+    finds((lines) => ['R 0 group plain-0 9 other/0', ...lines], /1 records read by group no longer exist/);
   });
 
-  it('finds what was aborted and read', () => {
+  it('finds an aborted record that was read', () => {
     finds(
       (lines) => [...lines, 'R 6 group moved-0 3 tx-w/2'],
       /1 aborted records were read by group: tx-w\/2/,
     );
   });
 
-  it('finds what a group has not seen', () => {
+  it('finds a record that a group did not read', () => {
     finds(without('R 6 group moved-0 1 tx-w/1'), /1 records were not seen by group: tx-w\/1/);
   });
 
-  it('holds who comes late to what was there before he ended', () => {
+  it('requires a late reader to see every record below its last offset', () => {
     const late = ['R 6 late-1 plain-0 1 w/1', 'R 6 late-1 moved-0 0 tx-w/0'];
     finds((lines) => [...lines, ...late], /1 records were not seen by late-1: w\/0/);
     assert.deepEqual(judge([...GOOD, 'R 6 late-1 plain-0 0 w/0', ...late]), []);
     finds((lines) => [...lines, ...late, ...late], /stored 2 times: w\/1/);
   });
 
-  it('finds a transaction of unknown end that is there in part; all of it or nothing is right', () => {
+  it('requires a transaction with an unknown outcome to be atomic', () => {
     const unknown = GOOD.map((line) => (line === 'T 3 tx-w 0 1' ? 'U 3 tx-w 0 1 timed out' : line));
     assert.deepEqual(judge(unknown), []);
     assert.deepEqual(judge(unknown.filter((line) => !/^R .* tx-w/.test(line))), []);
     const part = unknown.filter((line) => !/^R .* tx-w\/1/.test(line));
-    assert.match(judge(part).join(), /a transaction is torn: 1 of the 2 records from tx-w\/0 on/);
+    assert.match(judge(part).join(), /partial transaction: 1 of the 2 records starting at tx-w\/0 are stored/);
   });
 
-  it('finds what has gone back: a reader, a committed offset, a high watermark', () => {
+  it('finds a reader position, committed offset or high watermark that decreased', () => {
     finds(
       (lines) => [...lines, 'R 9 group plain-0 1 w/1'],
-      /group reads plain-0 at 1, though it has committed 2/,
+      /group read plain-0 at 1, below its committed offset 2/,
     );
     const history = new History();
     for (const line of GOOD) history.take(parseReport(line));
     history.sawHighWatermark('plain-0', { asked: 3, told: 4, value: 1 });
     history.sawCommitted('group', 'plain-0', { asked: 8, told: 9, value: 1 });
     assert.deepEqual(history.judge(), [
-      'the high watermark of plain-0 went back from 2 (told at 2) to 1 (asked for at 3)',
-      'what group has committed of plain-0 went back from 2 (told at 7) to 1 (asked for at 8)',
+      'the high watermark of plain-0 decreased from 2 (received at 2) to 1 (requested at 3)',
+      'the committed offset of group for plain-0 decreased from 2 (received at 7) to 1 (requested at 8)',
     ]);
   });
 
-  it('takes no program for one that reports when it says something else', () => {
+  it('rejects malformed report lines', () => {
     for (const line of ['', 'hello', 'A 1 plain-0 x w/1', 'R 1 group plain-0 1', 'A 1 plain-0 1 noslash'])
       assert.throws(() => parseReport(line));
   });

@@ -99,7 +99,7 @@ export class History {
   }
 
   sawCommitted(reader: string, place: string, sight: Sight): void {
-    this.#sight(`what ${reader} has committed of ${place}`, sight);
+    this.#sight(`the committed offset of ${reader} for ${place}`, sight);
   }
 
   /** Returns the number of acknowledged records that the reader has not seen yet. */
@@ -121,7 +121,7 @@ export class History {
         found.push(`${aborted.length} aborted records were read by ${reader.name}: ${this.#named(aborted)}`);
       const gone = this.#seenOnlyBy(reader, end);
       if (gone.length > 0)
-        found.push(`${gone.length} records that ${reader.name} has read are gone: ${this.#named(gone)}`);
+        found.push(`${gone.length} records read by ${reader.name} no longer exist: ${this.#named(gone)}`);
     }
     for (const writer of this.#byIndex) found.push(...tornTransactions(writer, end));
     for (const [what, sights] of this.#growing) {
@@ -129,7 +129,7 @@ export class History {
       if (back === undefined) continue;
       const { from, to } = back;
       found.push(
-        `${what} went back from ${from.value} (told at ${from.told}) to ${to.value} (asked for at ${to.asked})`,
+        `${what} decreased from ${from.value} (received at ${from.told}) to ${to.value} (requested at ` + `${to.asked})`,
       );
     }
     return found;
@@ -142,7 +142,7 @@ export class History {
     const next = reader.next.get(place) ?? 0;
     const committed = reader.committed.get(place) ?? 0;
     if (offset < committed)
-      this.#violations.push(`${name} reads ${place} at ${offset}, though it has committed ${committed}`);
+      this.#violations.push(`${name} read ${place} at ${offset}, below its committed offset ${committed}`);
     reader.next.set(place, offset + 1);
     const numbers = (reader.seen[writer.index] ??= []);
     const times = (numbers[record.number] = (numbers[record.number] ?? 0) + 1);
@@ -174,11 +174,7 @@ export class History {
     if (fate === MUST) this.#acknowledged += last - first + 1;
   }
 
-  #sight(what: string, sight: Sight): void {
-    const sights = this.#growing.get(what);
-    if (sights === undefined) this.#growing.set(what, [sight]);
-    else sights.push(sight);
-  }
+  #sight(what: string, value: Sight): void { const sights = this.#growing.get(what); if (sights === undefined) this.#growing.set(what, [value]); else sights.push(value); }
 
   #unseen(reader: Reader): number[] {
     return this.#withFate(MUST, (writer, number) => !seen(reader, writer, number));
@@ -263,6 +259,6 @@ function tornTransactions(writer: Writer, end: Reader): string[] {
     const all = last - first + 1;
     return there === 0 || there === all
       ? []
-      : [`a transaction is torn: ${there} of the ${all} records from ${writer.name}/${first} on are there`];
+      : [`partial transaction: ${there} of the ${all} records starting at ${writer.name}/${first} are stored`];
   });
 }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { Pauses } from './pauses.ts';
 
-it('the longest pause is that of a partition, though others go on', () => {
+it('reports the pause of one partition while others make progress', () => {
   const pauses = new Pauses();
   for (let time = 0; time <= 1000; time += 100) pauses.mark('a-0', time);
   pauses.mark('a-1', 100);
@@ -10,7 +10,7 @@ it('the longest pause is that of a partition, though others go on', () => {
   assert.deepEqual(pauses.longest(1000), { what: 'a-1', ms: 700 });
 });
 
-it('a pause that is not over counts, and begins before the fault does', () => {
+it('counts an unfinished pause from its start before the reset', () => {
   const pauses = new Pauses();
   pauses.mark('a-0', 0);
   pauses.mark('a-0', 50);
@@ -21,7 +21,7 @@ it('a pause that is not over counts, and begins before the fault does', () => {
   assert.deepEqual(pauses.silentSince(60), []);
 });
 
-it('reports that come in another order make no pause', () => {
+it('ignores out-of-order reports', () => {
   const pauses = new Pauses();
   for (const time of [0, 30, 10, 40]) pauses.mark('a-0', time);
   assert.deepEqual(pauses.longest(40), { what: 'a-0', ms: 30 });

@@ -94,13 +94,13 @@ export function parseReport(line: string): Report {
 
 function recordName(text: string, line: string): RecordName {
   const slash = text.lastIndexOf('/');
-  if (slash < 1) throw new Error(`no record is named in: ${line.slice(0, 200)}`);
+  if (slash < 1) throw new Error(`invalid record name in: ${line.slice(0, 200)}`);
   return { writer: text.slice(0, slash), number: count(text.slice(slash + 1), line) };
 }
 
 function count(text: string, line: string): number {
   const value = Number(text);
   if (text === '' || !Number.isSafeInteger(value) || value < 0)
-    throw new Error(`"${text}" is no number from 0 on in: ${line.slice(0, 200)}`);
+    throw new Error(`"${text}" is not a non-negative integer in: ${line.slice(0, 200)}`);
   return value;
 }

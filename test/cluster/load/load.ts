@@ -80,7 +80,7 @@ export class Load {
     const progress = (): string => `${this.#written} of ${all}`;
     await until(
       [this.#changing],
-      'the writers to end',
+      'the writers to stop',
       () => this.#written === all,
       progress,
       WRITTEN_LIMIT_MS,

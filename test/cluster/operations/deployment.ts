@@ -134,7 +134,7 @@ export class Deployment {
       () => true,
       () => false,
     );
-    if (isReady) throw new Error(`broker ${name} started, but it must refuse to`);
+    if (isReady) throw new Error(`broker ${name} started, but was expected to fail`);
     await until(`broker ${name} exits`, () => !broker.running);
     return broker.log;
   }

@@ -36,7 +36,7 @@ const print = (line: string): void => void process.stdout.write(`${line}\n`);
 function selectCases(): OperationsCase[] {
   const names = CASES.map(({ name }) => name);
   const unknown = options.only?.find((name) => !names.includes(name));
-  if (unknown !== undefined) throw new Error(`There is no case "${unknown}". Cases: ${names.join(', ')}`);
+  if (unknown !== undefined) throw new Error(`Unknown case "${unknown}". Cases: ${names.join(', ')}`);
   return CASES.filter(({ name, short }) => options.only?.includes(name) ?? (short || !options.short));
 }
 

@@ -83,7 +83,7 @@ export const READ_CASES: readonly OperationsCase[] = [
       flipOnce(proxy);
       await broker.start();
       assert.equal(proxy.tamper, undefined);
-      assert.doesNotMatch(await deployment.log('a'), /cannot be taken over/);
+      assert.doesNotMatch(await deployment.log('a'), /Cannot become leader/);
       assert.match(await deployment.log('a'), /storage.bad_read/);
     },
   },
@@ -142,7 +142,7 @@ export const READ_CASES: readonly OperationsCase[] = [
       proxy.rejectedMethods = [];
 
       await deployment.postgres.postgres('stop');
-      await assertUnhealthy(deployment, broker, { doctor: /✗ storage.*postgres:/, status: /is not reached/ });
+      await assertUnhealthy(deployment, broker, { doctor: /✗ storage.*postgres:/, status: /is unreachable/ });
       await deployment.postgres.postgres('start');
       await assertHealthy(deployment, broker);
       const log = await deployment.log('a');

@@ -115,7 +115,7 @@ async function audit(kafka: Kafka, { name, countStored }: Connector, sent: numbe
     }
   const stored = await countStored();
   say(`${name.padEnd(20)} sent ${sent}, stored ${stored}, dead-lettered ${rejected.size}`);
-  if (stored + rejected.size !== sent) violations.push('stored + dead-lettered is not the number sent');
+  if (stored + rejected.size !== sent) violations.push('stored + dead-lettered does not equal sent');
   return violations.map((violation) => `${name}: ${violation}`);
 }
 

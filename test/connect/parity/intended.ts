@@ -106,13 +106,13 @@ const DATA_LOSS: readonly IntendedDifference[] = [
       rejects(difference, /is outside the range of|Cannot cast (NaN|-?Infinity) to int/),
   },
   {
-    reason: 'Cast: Kafka takes a large decimal for false if its low 64 bits are zero.',
+    reason: 'Cast: Kafka converts a large decimal to false if its low 64 bits are zero.',
     applies: ({ kafka, ours }, test) =>
       is(test, 'Cast') && kafka === false && ours === true && Math.abs(Number(target(test).value)) >= 2 ** 64,
   },
   {
     reason:
-      'Cast, HeaderFrom: Kafka picks the text of a time by its value, and drops dates before 1970-01-02.',
+      'Cast, HeaderFrom: Kafka chooses the format of a time by its value, and drops dates before 1970-01-02.',
     applies: (difference, test) =>
       is(test, 'Cast', 'HeaderFrom') &&
       inTarget(difference, test) &&

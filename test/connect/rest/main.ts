@@ -83,8 +83,8 @@ async function compareAll(kafka: Worker, moldau: Worker): Promise<number> {
     if (unmeant.length > 0) failed++;
   }
   for (const meant of MEANT) {
-    if (used.has(meant)) say(`meant: ${meant.calls.join('; ')}: ${meant.reason}`);
-    else say(`NO LONGER DIFFERENT ${meant.calls.join('; ')}, ${meant.path}: take it from the list`);
+    if (used.has(meant)) say(`intended: ${meant.calls.join('; ')}: ${meant.reason}`);
+    else say(`NO LONGER DIFFERENT ${meant.calls.join('; ')}, ${meant.path}: remove it from the intended differences`);
   }
   return failed + MEANT.filter((meant) => !used.has(meant)).length;
 }
@@ -139,7 +139,7 @@ async function started({ address }: Worker, failure: () => Error | undefined): P
     if (healthy) return;
     const why = failure();
     if (why !== undefined) throw why;
-    if (performance.now() > end) throw new Error("Kafka Connect's worker does not start");
+    if (performance.now() > end) throw new Error('the Kafka Connect worker did not start in time');
     await sleep(PAUSE_MS);
   }
 }

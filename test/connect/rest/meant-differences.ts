@@ -10,47 +10,47 @@ export interface MeantDifference {
 
 export const MEANT: readonly MeantDifference[] = [
   {
-    calls: ['the worker'],
+    calls: ['worker info'],
     path: 'body.commit',
-    reason: 'It says that this is Moldau.',
+    reason: 'The value identifies the worker as Moldau.',
   },
   {
     calls: [
-      'create: no JSON',
-      'create: a list',
-      'create: no settings',
+      'create: invalid JSON',
+      'create: array body',
+      'create: no config',
       'create: unknown state',
-      'create: a setting is an object',
+      'create: object as config value',
       'validate: no class',
     ],
     path: '',
     reason:
-      'What the caller has to mend is `400`, and says what it is; Kafka Connect answers `500` with what its library threw.',
+      'An invalid request gets `400` with an explanation. Kafka Connect returns `500` with the ' + 'exception from its library.',
   },
   {
     calls: [
       'create: no class',
       'create: unknown class',
-      'create: two settings wrong',
+      'create: two invalid configs',
       'create: no name',
-      'change: wrong',
+      'change: invalid',
     ],
     path: 'body.message',
-    reason: 'Each wrong setting is named once, with what it has to be.',
+    reason: 'Each invalid config is reported once, with the values that it accepts.',
   },
   {
     calls: ['tasks'],
     path: 'body.config.task.class',
-    reason: 'There are no Java classes of tasks.',
+    reason: 'Tasks have no Java class.',
   },
   {
     calls: ['plugins'],
     path: 'body',
-    reason: 'The connectors are ours. The names of the well-known ones that do the same are understood.',
+    reason: 'The list contains Moldau\'s connectors. The class names of well-known equivalent connectors ' + 'are accepted as aliases.',
   },
   {
-    calls: ['plugin', 'validate', 'validate: wrong', 'validate: a setting is null'],
+    calls: ['plugin', 'validate', 'validate: invalid', 'validate: null config value'],
     path: 'body',
-    reason: 'Each connector has its own settings, and those that do nothing here are not shown.',
+    reason: 'Each connector has different configs, and ignored configs are not listed.',
   },
 ];

@@ -24,12 +24,12 @@ export const conversation: Attack = {
       const answer = await wire.frame();
       if (answer !== undefined) check(target, request, answer);
       else if (!wire.ended) {
-        target.findings.add(`no answer within ${HANG_MS / 1000} s`, describe(target, request));
+        target.findings.add(`no response within ${HANG_MS / 1000} s`, describe(target, request));
         return;
       } else {
-        target.count('requests answered by closing');
+        target.count('requests that closed the connection');
         target.notes.add(
-          `closed instead of answering ${label(target, request)} v${request.apiVersion}`,
+          `closed the connection instead of responding to ${label(target, request)} v${request.apiVersion}`,
           describe(target, request),
         );
       }
@@ -54,7 +54,7 @@ function check(target: Target, request: RandomRequest, answer: Buffer): void {
   } catch (error) {
     const why = error instanceof Error ? error.message : String(error);
     target.findings.add(
-      `unreadable answer from ${label(target, request)}: ${why}`,
+      `undecodable response to ${label(target, request)}: ${why}`,
       describe(target, request),
     );
   }

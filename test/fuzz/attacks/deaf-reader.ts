@@ -8,7 +8,7 @@ const ASK = Buffer.from([0, 0, 0, 14, 0, 3, 0, 1, 0, 0, 0, 1, 0, 0, 0xff, 0xff, 
 const ASKS = Buffer.concat(Array.from({ length: 2000 }, () => ASK));
 
 export const deafReader: Attack = {
-  name: 'deaf reader',
+  name: 'non-reading client',
   async run(target, random) {
     using wire = await Wire.open(target.host, target.port);
     if (wire === undefined) return;
@@ -20,7 +20,7 @@ export const deafReader: Attack = {
     while (performance.now() < end && !wire.ended) {
       const sent = await Promise.race([wire.send(ASKS), gaveUp]);
       if (sent === 'late') break;
-      target.count('requests of deaf readers', 2000);
+      target.count('requests from non-reading clients', 2000);
     }
   },
 };

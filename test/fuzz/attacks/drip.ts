@@ -16,10 +16,10 @@ export const drip: Attack = {
       await new Promise((resolve) => setTimeout(resolve, random(15)));
       at += size;
     }
-    target.count('dripped frames');
+    target.count('slowly sent frames');
     const answer = await wire.frame();
-    if (answer === undefined) target.findings.add('a dripped request was not answered');
+    if (answer === undefined) target.findings.add('a slowly sent request got no response');
     else if (new Reader(answer).int32('correlationId') !== 7)
-      target.findings.add('a dripped request was answered wrongly');
+      target.findings.add('a slowly sent request got the wrong response');
   },
 };

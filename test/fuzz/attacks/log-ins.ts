@@ -54,7 +54,7 @@ export const logIns: Attack = {
             );
       const sent = random(4) === 0 ? mutateFrame(Buffer.from(frame), random) : frame;
       await wire.send(sent);
-      target.count('messages of log-ins');
+      target.count('SASL messages');
       const answer = await wire.frame(1000);
       if (answer === undefined || version === 0 || sent !== frame || answer.readInt32BE(0) !== AUTHENTICATE)
         return;
@@ -64,7 +64,7 @@ export const logIns: Attack = {
       );
       if (errorCode === ErrorCode.NONE && said.length === 0)
         target.findings.add(
-          'somebody without a password logged in',
+          'a client authenticated without valid credentials',
           `${mechanism.mechanism}: ${text.toString('latin1')}`,
         );
     }

@@ -10,7 +10,7 @@ export const manyConnections: Attack = {
       Array.from({ length: 50 + random(150) }, () => Wire.open(target.host, target.port)),
     );
     const wires = opened.filter((wire) => wire !== undefined);
-    target.count('crowd connections', wires.length);
+    target.count('flood connections', wires.length);
     await Promise.all(wires.filter(() => random(4) === 0).map((wire) => wire.send(randomBytes(random, 20))));
     for (const wire of wires) {
       if (random(2) === 0) wire.reset();

@@ -91,8 +91,8 @@ async function climb(arena: Arena, one: Case, most: number): Promise<void> {
     if (cost === undefined) break;
     if (cost.answer !== 'frame') {
       const deed = { ...deedOf(one), amount: `${count} elements` };
-      const figure = cost.answer === 'closed' ? 'closed' : `no answer in ${PATIENCE_MS / 1000} s of work`;
-      arena.findings.add({ ...deed, kind: 'not answered', size: count, figure });
+      const figure = cost.answer === 'closed' ? 'closed' : `none after ${PATIENCE_MS / 1000} s of CPU time`;
+      arena.findings.add({ ...deed, kind: 'no response', size: count, figure });
       return await arena.judge(deed, cost.answer === 'silent');
     }
     if (before !== undefined && cost.processorMs >= ENOUGH_MS) {
@@ -117,7 +117,7 @@ async function confirm(arena: Arena, one: Case, count: number): Promise<void> {
   const many = await least(count);
   if (many / few <= MOST_GROWTH) return;
   const figure = `${count / FACTOR} elements ${few.toFixed(0)} ms, ${count} elements ${many.toFixed(0)} ms`;
-  arena.findings.add({ ...deedOf(one), kind: 'grows', size: many / few, figure });
+  arena.findings.add({ ...deedOf(one), kind: 'superlinear cost', size: many / few, figure });
 }
 
 /** Returns undefined if the request would be too large. */
@@ -132,8 +132,8 @@ async function send(arena: Arena, one: Case, count: number): Promise<Cost | unde
     cost.answerBytes > LARGE_ANSWER_BYTES &&
     cost.answerBytes > AMPLIFICATION * frame.length
   ) {
-    const figure = `${frame.length} bytes are answered with ${(cost.answerBytes / 1e6).toFixed(0)} MB`;
-    arena.findings.add({ ...deedOf(one), kind: 'large answer', size: cost.answerBytes, figure });
+    const figure = `a request of ${frame.length} bytes got a response of ${(cost.answerBytes / 1e6).toFixed(0)} MB`;
+    arena.findings.add({ ...deedOf(one), kind: 'response amplification', size: cost.answerBytes, figure });
   }
   return cost;
 }

@@ -49,15 +49,15 @@ const record = (offsetDelta: number): number[] => [2 * 6, 0, 0, 2 * offsetDelta,
 const three = Uint8Array.from([0, 1, 2].flatMap(record));
 
 const LIES: Readonly<Record<string, Lie>> = {
-  'more records in the header than there are': { records: three, count: MAX_INT32 },
-  'one record more in the header': { records: three, count: 4 },
-  'fewer records in the header than there are': { records: three, count: 1 },
+  'record count far too high': { records: three, count: MAX_INT32 },
+  'record count too high by one': { records: three, count: 4 },
+  'record count too low': { records: three, count: 1 },
   'last offset beyond the records': { records: three, count: 3, lastOffsetDelta: MAX_INT32 },
-  'the same offset again': { records: Uint8Array.from([0, 0, 0].flatMap(record)), count: 3 },
-  'records that are none': { records: new Uint8Array(20).fill(0xff), count: 1 },
+  'duplicate offsets': { records: Uint8Array.from([0, 0, 0].flatMap(record)), count: 3 },
+  'garbage records': { records: new Uint8Array(20).fill(0xff), count: 1 },
   'a record longer than the batch': { records: Uint8Array.from([0x7e, 0, 0, 0, 0, 1, 0]), count: 1 },
-  'half a record at the end': { records: three.subarray(0, 18), count: 3 },
-  'bytes behind the last record': { records: Uint8Array.from([...three, 1, 2, 3]), count: 3 },
+  'truncated last record': { records: three.subarray(0, 18), count: 3 },
+  'trailing bytes after the last record': { records: Uint8Array.from([...three, 1, 2, 3]), count: 3 },
   'no records': { records: new Uint8Array(0), count: 1 },
 };
 
@@ -76,7 +76,7 @@ export const batches: Attack = {
       await arena.attempt(attack);
       done++;
     }
-    return `${done} of ${all.length} kinds of topics and codecs`;
+    return `${done} of ${all.length} combinations of topic and codec`;
   },
 };
 
@@ -96,19 +96,19 @@ async function lies(
       await produceBatch(client, topic, index, good);
       const trouble = await unreadable(client, topic, index);
       if (trouble !== undefined) {
-        const figure = `error ${errorCode}, and its consumers: ${trouble}`;
-        arena.findings.add({ ...deed, kind: 'stored, not readable', figure });
+        const figure = `Produce returned error ${errorCode}; consumers see: ${trouble}`;
+        arena.findings.add({ ...deed, kind: 'stored but unreadable', figure });
       }
     }
   } finally {
     client.close();
   }
-  await arena.judge({ api: 'Produce', where: `batches that lie, ${topic}` });
+  await arena.judge({ api: 'Produce', where: `malformed batches, ${topic}` });
 }
 
 /** Sends a batch of about 100 KB that decompresses to 28 MB, to many partitions concurrently. */
 async function bomb(arena: Arena, topic: string, configs: Readonly<Record<string, string>>): Promise<void> {
-  const deed: Deed = { api: 'Produce', where: `a small batch of many records, ${topic}` };
+  const deed: Deed = { api: 'Produce', where: `decompression bomb, ${topic}` };
   const batch = batchOf({ records: Buffer.alloc(7 * MANY, Uint8Array.from(record(0))), count: MANY }, 'zstd');
   const partitions = 10;
   const clients = await Promise.all(
@@ -159,12 +159,12 @@ async function unreadable(client: WireClient, topic: string, partition: number):
     const bytes = Buffer.concat([found.records ?? []].flat());
     for (const at of batchPositions(bytes)) {
       for (const { offset } of readRecords(bytes, at)) {
-        if (offset <= next) return `offset ${offset} behind ${next}`;
+        if (offset <= next) return `offset ${offset} follows ${next}`;
         next = offset;
       }
     }
   } catch (error) {
     return error instanceof Error ? error.message : String(error);
   }
-  return next + 1 === found.highWatermark ? undefined : `end at ${next + 1} of ${found.highWatermark}`;
+  return next + 1 === found.highWatermark ? undefined : `the records end at ${next + 1}, but the high watermark is ${found.highWatermark}`;
 }

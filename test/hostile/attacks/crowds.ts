@@ -16,7 +16,7 @@ const MOST_BYTES = 20 * 2 ** 20;
 const PATIENCE_MS = 20_000;
 
 export const crowds: Attack = {
-  name: 'crowds',
+  name: 'concurrent-requests',
   weight: 3,
   short: 1,
   async run(arena) {
@@ -50,11 +50,11 @@ async function crowd(arena: Arena, shape: Shape, most: number): Promise<void> {
     return (await patientAnswer(arena, connection, PATIENCE_MS)).kind;
   });
   const silent = (await Promise.all(answers)).includes('silent');
-  const deed = { api: apiName(shape.api), version: shape.version, where: `${shape.array} in a crowd` };
+  const deed = { api: apiName(shape.api), version: shape.version, where: `${shape.array} on many connections` };
   const amount = `${CONNECTIONS} connections, ${count} elements each`;
   if (silent) {
-    const figure = `in ${PATIENCE_MS / 1000} s of work`;
-    arena.findings.add({ ...deed, amount, kind: 'not answered', figure });
+    const figure = `after ${PATIENCE_MS / 1000} s of CPU time`;
+    arena.findings.add({ ...deed, amount, kind: 'no response', figure });
   }
   await arena.judge({ ...deed, amount });
   for (const connection of connections) connection[Symbol.dispose]();

@@ -16,7 +16,7 @@ const NOTICE_MS = 10_000;
 const OTHER_FILES = 100;
 
 export const deserters: Attack = {
-  name: 'deserters',
+  name: 'abrupt-disconnects',
   weight: 1,
   short: 1,
   async run(arena) {
@@ -35,10 +35,10 @@ async function desertAll(arena: Arena): Promise<void> {
   const end = performance.now() + NOTICE_MS;
   const left = (): number => openFiles(pid) - before - OTHER_FILES;
   while (left() > 0 && performance.now() < end) await new Promise((resolve) => setTimeout(resolve, 100));
-  const deed = { api: 'all', where: 'connections that vanished' };
+  const deed = { api: 'all', where: 'abrupt disconnects' };
   if (left() > 0) {
     const figure = `${before} open files before, ${openFiles(pid)} after`;
-    arena.findings.add({ ...deed, kind: 'left behind', figure });
+    arena.findings.add({ ...deed, kind: 'leaked file descriptors', figure });
   }
   await arena.judge(deed);
 }

@@ -19,7 +19,7 @@ const DRIPS = 10;
 const DRIP_MS = 200;
 
 export const drippers: Attack = {
-  name: 'drippers',
+  name: 'slowloris',
   weight: 2,
   short: 1,
   async run(arena) {
@@ -54,6 +54,6 @@ async function drip(arena: Arena, { connections, megabytes }: (typeof ROUNDS)[0]
     for (const connection of sending) void connection.send(PIECE.subarray(0, 1));
   }
   const amount = `${connections} connections, ${megabytes} MB of ${PROMISED_BYTES / 1e6} MB each`;
-  await arena.judge({ api: 'none', where: 'half a frame', amount });
+  await arena.judge({ api: 'none', where: 'partial frames', amount });
   for (const connection of all) connection[Symbol.dispose]();
 }

@@ -29,7 +29,7 @@ export const handshakes: Attack = {
       rounds += 1;
       await arena.attempt(() => spoiled(arena, hello));
     }
-    return `${rounds * CONNECTIONS} spoiled handshakes`;
+    return `${rounds * CONNECTIONS} corrupted handshakes`;
   },
 };
 
@@ -46,7 +46,7 @@ async function spoiled(arena: Arena, hello: Buffer): Promise<void> {
       connection[Symbol.dispose]();
     }
   };
-  const deed = { api: 'SaslHandshake', where: 'spoiled handshakes', amount: `${CONNECTIONS} connections` };
+  const deed = { api: 'SaslHandshake', where: 'corrupted handshakes', amount: `${CONNECTIONS} connections` };
   await Promise.all([...Array.from({ length: AT_ONCE }, one), arena.judge(deed)]);
   await arena.judge(deed);
 }

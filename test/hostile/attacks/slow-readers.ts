@@ -48,11 +48,11 @@ async function deafFetches(arena: Arena): Promise<void> {
   await slow.send(fetchAll(0));
   const deaf = await Promise.all(Array.from({ length: DEAF }, (_, first) => ask(arena, [fetchAll(first)])));
   await pause(WAIT_MS);
-  const deed = { api: 'Fetch', version: FETCH_VERSION, where: 'answers that are not read' };
+  const deed = { api: 'Fetch', version: FETCH_VERSION, where: 'unread responses' };
   const answer = await patientAnswer(arena, slow, PATIENCE_MS);
   if (answer.kind !== 'frame' || answer.bytes.length < MB_EACH * 1_000_000) {
     const figure = answer.kind === 'frame' ? `${answer.bytes.length} bytes` : answer.kind;
-    arena.findings.add({ ...deed, kind: 'not answered', where: 'a slow reader among deaf ones', figure });
+    arena.findings.add({ ...deed, kind: 'no response', where: 'a slow reader among non-reading clients', figure });
   }
   await arena.judge({ ...deed, amount: `${DEAF} of ${PARTITIONS * MB_EACH} MB` });
   for (const connection of [slow, ...deaf]) connection[Symbol.dispose]();
@@ -67,7 +67,7 @@ async function deafPipelines(arena: Arena): Promise<void> {
   const all = await Promise.all(connections);
   await pause(WAIT_MS);
   const names = arena.apis.length > 1 ? 'every API' : apiName(arena.apis[0] as (typeof arena.apis)[0]);
-  await arena.judge({ api: names, where: 'answers that are not read', amount: `${PIPELINED} of each` });
+  await arena.judge({ api: names, where: 'unread responses', amount: `${PIPELINED} of each` });
   for (const connection of all) connection[Symbol.dispose]();
 }
 

@@ -25,7 +25,7 @@ const BEGINNINGS: readonly (readonly Uint8Array[])[] = [
 ];
 
 export const strangers: Attack = {
-  name: 'strangers',
+  name: 'unauthenticated',
   weight: 1,
   short: 2,
   async run(arena) {
@@ -35,7 +35,7 @@ export const strangers: Attack = {
       rounds += 1;
       await arena.attempt(() => failedLogins(arena, FAILED_LOGINS));
     }
-    return `${UNFINISHED} unfinished log-ins, ${rounds * FAILED_LOGINS} failed ones`;
+    return `${UNFINISHED} stalled authentications, ${rounds * FAILED_LOGINS} failed authentications`;
   },
 };
 
@@ -47,12 +47,12 @@ async function unfinished(arena: Arena): Promise<void> {
       return connection;
     }),
   );
-  await arena.judge({ api: 'SaslHandshake', where: 'never finished', amount: `${UNFINISHED} connections` });
+  await arena.judge({ api: 'SaslHandshake', where: 'stalled authentication', amount: `${UNFINISHED} connections` });
   for (const connection of connections) connection[Symbol.dispose]();
 }
 
 async function failedLogins(arena: Arena, count: number): Promise<void> {
-  const deed = { api: 'SaslAuthenticate', where: 'wrong passwords', amount: `${count} log-ins` };
+  const deed = { api: 'SaslAuthenticate', where: 'wrong passwords', amount: `${count} attempts` };
   let left = count;
   let unanswered = 0;
   const one = async (): Promise<void> => {
@@ -65,6 +65,6 @@ async function failedLogins(arena: Arena, count: number): Promise<void> {
     }
   };
   await Promise.all([...Array.from({ length: AT_ONCE }, one), arena.judge(deed)]);
-  if (unanswered > 0) arena.findings.add({ ...deed, kind: 'not answered', figure: `${unanswered} of them` });
+  if (unanswered > 0) arena.findings.add({ ...deed, kind: 'no response', figure: `${unanswered} attempts` });
   await arena.judge(deed);
 }

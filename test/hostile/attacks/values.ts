@@ -65,7 +65,7 @@ async function attackVersion(arena: Arena, api: ApiCodecs, version: number): Pro
       if (answer === 'frame') continue;
       const excused =
         `${deed.api}.${path}` === WITHOUT_ANSWER || (answer === 'silent' && MAKES_WAIT.test(path));
-      if (!excused) arena.findings.add({ ...deed, kind: 'not answered', figure: answer });
+      if (!excused) arena.findings.add({ ...deed, kind: 'no response', figure: answer });
       connection[Symbol.dispose]();
       connection = await Connection.open(arena.broker.port);
     }
@@ -105,7 +105,7 @@ const integers = (bits: number, unsigned = false): Extreme[] => {
   return [least, ...(unsigned ? [] : [-1]), 0, most].map((value) => ({ value, said: String(value) }));
 };
 const lengths = (all: readonly number[], make: (length: number) => Value): Extreme[] =>
-  all.map((length) => ({ value: make(length), said: `${length} long` }));
+  all.map((length) => ({ value: make(length), said: `length ${length}` }));
 
 const EXTREMES: Readonly<Partial<Record<PrimitiveName, readonly Extreme[]>>> = {
   int8: integers(8),

@@ -38,7 +38,7 @@ export class JavaServer {
     });
     const ended = new Promise<void>((resolve) => {
       child.on('close', () => {
-        changing.fail(new Error(`${name} ended: ${log}`));
+        changing.fail(new Error(`${name} exited: ${log}`));
         resolve();
       });
     });

@@ -92,13 +92,13 @@ class AdoptSuite implements AdoptSuiteResult {
     await this.#withKafka(source, 'SIGTERM', () => Promise.resolve());
     const linked = join(this.#folder, 'linked');
     await this.#adopt(source, linked, ['--link']);
-    await this.#compare(tools, 'adopted by links after an orderly stop', linked, seen, async (bootstrap) => {
+    await this.#compare(tools, 'adopted with links after a clean shutdown', linked, seen, async (bootstrap) => {
       await this.#tool(tools, 'more', bootstrap);
       const after = new Set(await this.#tool(tools, 'read', bootstrap));
       const lost = seen.filter((line) => line.startsWith('record ') && !after.has(line));
-      if (lost.length > 0) this.failures.push(`lost after more was written: ${lost.slice(0, 3).join('; ')}`);
+      if (lost.length > 0) this.failures.push(`records lost after further writes: ${lost.slice(0, 3).join('; ')}`);
     });
-    await this.#dump(tools, 'the adopted folder, written on', linked, seen);
+    await this.#dump(tools, 'the adopted directory after further writes', linked, seen);
   }
 
   async #ownFiles(tools: ToolRunner): Promise<void> {
@@ -112,7 +112,7 @@ class AdoptSuite implements AdoptSuiteResult {
     } finally {
       await moldau.stop();
     }
-    await this.#dump(tools, 'a folder of Moldau', data, seen);
+    await this.#dump(tools, 'a directory written by Moldau', data, seen);
   }
 
   /** Runs Kafka on `directory` during `work`, then stops it with `signal`. Kills it if `work` fails. */
@@ -137,7 +137,7 @@ class AdoptSuite implements AdoptSuiteResult {
       () => 'it was adopted',
       (error: unknown) => String(error),
     );
-    if (!/Kafka runs/.test(refused)) this.failures.push(`while Kafka runs, moldau adopt says: ${refused}`);
+    if (!/Kafka is running/.test(refused)) this.failures.push(`moldau adopt must reject a running Kafka, but reported: ${refused}`);
   }
 
   async #adopt(source: string, data: string, flags: readonly string[]): Promise<void> {
@@ -193,7 +193,7 @@ class AdoptSuite implements AdoptSuiteResult {
     const output = await tools.run('AdoptTool', [command, bootstrap], '');
     const lines = output.trimEnd().split('\n');
     if (lines.pop() !== 'DONE')
-      throw new Error(`AdoptTool ${command} did not come to its end: ${output.slice(-500)}`);
+      throw new Error(`AdoptTool ${command} did not finish: ${output.slice(-500)}`);
     return lines;
   }
 
@@ -214,7 +214,7 @@ if (import.meta.main) {
   const { lines, files, failures } = await runAdoptSuite();
   for (const failure of failures) process.stdout.write(`FAIL ${failure}\n`);
   process.stdout.write(
-    `${lines} lines of adopted folders, ${files} files read by Kafka's tool: ${failures.length} failures\n`,
+    `${lines} lines from adopted directories, ${files} files read by Kafka's tool: ` + `${failures.length} failures\n`,
   );
   process.exitCode = failures.length === 0 ? 0 : 1;
 }

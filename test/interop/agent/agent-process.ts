@@ -58,7 +58,7 @@ export class AgentProcess {
     const answer = new Promise((resolve, reject) => {
       const timer = setTimeout(() => {
         this.#waiting.delete(id);
-        reject(new DeadlineError(`${op}: no answer within ${PATIENCE_MS / 1000} s. ${this.#stderr}`.trim()));
+        reject(new DeadlineError(`${op}: no response within ${PATIENCE_MS / 1000} s. ${this.#stderr}`.trim()));
       }, PATIENCE_MS);
       const settled = <T>(settle: (value: T) => void) => {
         return (value: T): void => {
@@ -117,7 +117,7 @@ export class AgentProcess {
         for (const partition of message.partitions) this.assigned.add(partition);
         break;
       case 'failed':
-        this.changing.fail(new Error(`the consumer gave up: ${message.error}`));
+        this.changing.fail(new Error(`the consumer failed: ${message.error}`));
         break;
     }
     this.changing.changed();

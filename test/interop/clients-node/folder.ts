@@ -17,6 +17,6 @@ export async function installClientsNode(): Promise<void> {
       cwd: clientsNode,
       deadlineMs: 300_000,
     });
-    if (!existsSync(modules)) throw new Error(`npm ci left no ${modules}`);
+    if (!existsSync(modules)) throw new Error(`npm ci did not create ${modules}`);
   });
 }

@@ -65,7 +65,7 @@ const operations: AgentOperations = {
     // Kafka.
     const topics = [{ topic, numPartitions: partitions }];
     const created = await admin.createTopics({ topics, waitForLeaders: false });
-    if (!created) throw new Error(`${topic} was there already`);
+    if (!created) throw new Error(`${topic} already exists`);
     return null;
   },
   async partitionCount({ topic }) {

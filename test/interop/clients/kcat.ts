@@ -12,7 +12,7 @@ import { SESSION_TIMEOUT_MS } from '../session-timeout.ts';
 import { StreamingMember, type Said } from '../streaming-member.ts';
 import { kafkajs } from './kafkajs.ts';
 
-const NO_ADMIN = 'kcat has no admin requests';
+const NO_ADMIN = 'kcat has no admin commands';
 /** One record per line. Only the value may contain a tab. Headers are `name=value,...`. */
 const FORMAT = '%p\\t%o\\t%T\\t%h\\t%k\\t%s\\n';
 
@@ -34,7 +34,7 @@ export const kcat: ClientSource = {
 /** Installs the Debian package, which requires root. The package name differs between releases. */
 async function installPackage(): Promise<string> {
   if (process.getuid?.() !== 0 || findCommand(['apt-get']) === undefined) {
-    throw new MissingTool('no kcat on the PATH, and no apt-get to install it as root');
+    throw new MissingTool('kcat was not found on the PATH, and installing it requires apt-get and root');
   }
   const env = { DEBIAN_FRONTEND: 'noninteractive' };
   await runCommand('apt-get', ['update', '-qq'], { deadlineMs: 120_000, env });
@@ -49,7 +49,7 @@ async function installPackage(): Promise<string> {
       // Try the other package name.
     }
   }
-  throw new MissingTool('neither kcat nor kafkacat can be installed by apt-get');
+  throw new MissingTool('apt-get could not install kcat or kafkacat');
 }
 
 class KcatClient implements InteropClient {

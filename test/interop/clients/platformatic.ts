@@ -13,7 +13,7 @@ export const platformatic: ClientSource = {
       command: [process.execPath, join(clientsNode, 'platformatic-agent.ts'), bootstrap],
       codecs: { none: true, gzip: true, snappy: true, lz4: true, zstd: true },
       notOffered: {
-        [FEATURES.findsPartitions]: 'its classic groups never look for new partitions',
+        [FEATURES.findsPartitions]: 'its classic groups do not discover new partitions',
       },
     });
   },

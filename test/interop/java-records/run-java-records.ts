@@ -62,8 +62,8 @@ export async function runJavaRecords(seed: number = Date.now() % 2 ** 31): Promi
     const [name = '', hex = '', ...javas] = lines(section);
     const bytes = Buffer.from(hex.replace(/^hex /, ''), 'hex');
     const verdict = checkBatch(bytes, 0, bytes.length, 'log');
-    if (verdict !== undefined) failures.push(`seed ${seed}, batch of Java, ${name}: ${verdict}`);
-    else checks += compare(`seed ${seed}, batch of Java, ${name}`, dumpBatch(bytes), javas, failures);
+    if (verdict !== undefined) failures.push(`seed ${seed}, batch written by Java, ${name}: ${verdict}`);
+    else checks += compare(`seed ${seed}, batch written by Java, ${name}`, dumpBatch(bytes), javas, failures);
   }
   return { checks, failures };
 }

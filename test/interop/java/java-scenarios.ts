@@ -32,7 +32,7 @@ async function configs(context: ScenarioContext, tools: JavaTools): Promise<void
   await assert.rejects(
     tools.run('configs', ['--alter', ...entity, '--add-config', 'retention.ms=soon']),
     /InvalidConfigurationException|Invalid value soon/,
-    'a value that is no number must be refused',
+    'a non-numeric value must be rejected',
   );
   await tools.run('configs', ['--alter', ...entity, '--delete-config', 'retention.ms']);
   assert.doesNotMatch(await tools.run('configs', ['--describe', ...entity]), /retention\.ms=/);
@@ -46,7 +46,7 @@ async function configs(context: ScenarioContext, tools: JavaTools): Promise<void
     '--entity-name',
     leader,
   ]);
-  assert.match(broker, /^ {2}num\.partitions=\d+ /m, "the broker's settings");
+  assert.match(broker, /^ {2}num\.partitions=\d+ /m, 'the broker\'s configs');
 
   await tools.run('topics', ['--delete', '--topic', topic]);
   const left = await tools.run('topics', ['--list', '--exclude-internal']);
@@ -65,7 +65,7 @@ async function groups(context: ScenarioContext, tools: JavaTools): Promise<void>
     return parseOffsets(await tools.run('offsets', ['--topic', topic, '--time', time]));
   };
   const ends = await offsets('latest');
-  assert.equal(sum(ends), COUNT, "sum of the partitions' ends");
+  assert.equal(sum(ends), COUNT, 'sum of the log end offsets');
   assert.deepEqual([...(await offsets('earliest')).values()], [0, 0, 0], 'earliest offsets');
   for (const [partition, offset] of await offsets('max-timestamp')) {
     assert.ok(offset < (ends.get(partition) ?? 0), `offset of partition ${partition}'s latest timestamp`);
@@ -93,7 +93,7 @@ async function groups(context: ScenarioContext, tools: JavaTools): Promise<void>
   await tools.run('groups', ['--group', group, '--delete']);
   assert.ok(
     !(await tools.run('groups', ['--list'])).split('\n').includes(group),
-    'the group is listed after its deletion',
+    'the group is still listed after its deletion',
   );
 }
 

@@ -28,10 +28,10 @@ export class ToolRunner {
     this.#ended = new Promise((resolve) => {
       const end = (how: string): void => {
         for (const waiting of this.#waiting.splice(0))
-          waiting.reject(new Error(`the JVM of the tools ${how}: ${this.#stderr}`));
+          waiting.reject(new Error(`the tools' JVM ${how}: ${this.#stderr}`));
         resolve();
       };
-      child.on('error', (error) => end(`cannot be started (${error.message})`));
+      child.on('error', (error) => end(`failed to start (${error.message})`));
       child.on('close', (code, signal) => end(`ended with ${signal ?? `status ${code}`}`));
     });
   }
@@ -42,7 +42,7 @@ export class ToolRunner {
       const timer = setTimeout(() => {
         // A late response would be matched to the next request, so the JVM cannot be reused.
         this.#child.kill('SIGKILL');
-        reject(new DeadlineError(`${tool} ${args.join(' ')}: not done within ${PATIENCE_MS / 1000} s`));
+        reject(new DeadlineError(`${tool} ${args.join(' ')}: timed out after ${PATIENCE_MS / 1000} s`));
       }, PATIENCE_MS);
       const settled = <T>(settle: (value: T) => void) => {
         return (value: T): void => {

@@ -34,7 +34,7 @@ export async function installKafka(
   version = KAFKA_VERSION,
 ): Promise<{ readonly java: string; readonly classPath: string }> {
   const java = needCommand(['java'], "run Kafka's command-line tools");
-  const javac = needCommand(['javac'], 'compile what runs them');
+  const javac = needCommand(['javac'], 'compile ToolRunner.java');
   const pom = join(here, 'java', 'pom.xml');
   const source = join(here, 'java', 'ToolRunner.java');
   const maven = needCommand(['mvn'], "fetch Kafka's command-line tools");

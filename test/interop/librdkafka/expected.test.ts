@@ -28,7 +28,7 @@ function expectations(protocol: GroupProtocol = 'classic'): Map<string, Expectat
   );
 }
 
-test('only what passes with Kafka is expected, and what is for later only in part or not at all', () => {
+test('only tests that pass on Kafka must pass, and deferred tests run in part or not at all', () => {
   const expected = expectations();
   const names = (wanted: (expectation: Expectation) => boolean): string[] =>
     [...expected].filter(([, expectation]) => wanted(expectation)).map(([name]) => name);
@@ -40,7 +40,7 @@ test('only what passes with Kafka is expected, and what is for later only in par
   );
 });
 
-test('with the consumer protocol what passes with that is expected, and tests of share groups are left out', () => {
+test('the consumer protocol uses its own result column and excludes share group tests', () => {
   const expected = [...expectations('consumer')];
   assert.deepEqual(
     expected.flatMap(([name, expectation]) => (isExpected(expectation) ? [name] : [])),
@@ -49,21 +49,21 @@ test('with the consumer protocol what passes with that is expected, and tests of
   assert.ok(!expected.some(([name]) => name === '0170'));
 });
 
-test('a test that is for later in part is met when the subtests before that have passed', () => {
+test('a partly deferred test is met once its required subtests pass', () => {
   const lag = expectations().get('0061')!;
   assert.equal(isMet(lag, parseResult('FAIL 0061_consumer_lag 30.2 1')!), true);
   assert.equal(isMet(lag, parseResult('FAIL 0061_consumer_lag 30.2 0')!), false);
   assert.equal(isMet(lag, parseResult('PASS 0061_consumer_lag 30.2 2')!), true);
 });
 
-test('any other test is met by PASS alone, however many subtests passed', () => {
+test('any other test is met only by PASS, regardless of its subtests', () => {
   const whole = expectations().get('0001')!;
   assert.equal(isMet(whole, parseResult('PASS 0001_multiobj 1.0 0')!), true);
   for (const state of ['FAIL', 'TIMEOUT', 'SKIP'])
     assert.equal(isMet(whole, parseResult(`${state} 0001_multiobj 1.0 9`)!), false);
 });
 
-test('lines that are no results are left alone', () => {
+test('ignores lines that are not results', () => {
   assert.equal(parseResult('3 passed, 0 failed, 0 skipped'), undefined);
   assert.equal(parseResult('logs: out'), undefined);
 });

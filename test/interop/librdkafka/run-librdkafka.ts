@@ -55,7 +55,7 @@ export async function runLibrdkafka(options: InteropOptions): Promise<number> {
   const suite = join(process.env['MOLDAU_SHARED'] ?? join(root, '..', 'shared'), 'conformance', 'librdkafka');
   if (!existsSync(join(suite, 'run'))) {
     process.stdout.write(
-      `librdkafka: its tests are not here (no ${join(suite, 'run')}); nothing was run.\n0 passed, 0 failed, 1 skipped\n`,
+      `librdkafka: skipped because ${join(suite, 'run')} does not exist.\n0 passed, 0 failed, 1 skipped\n`,
     );
     return process.env['CI'] === 'true' ? 1 : 0;
   }
@@ -160,26 +160,26 @@ function report(
     if (good.includes(expectation)) continue;
     const result = outcomes.find((outcome) => outcome.expectation === expectation)?.result;
     write(
-      `FAILS    ${expectation.test}: ${result === undefined ? 'it was not run' : result.state}; Kafka passes it`,
+      `FAILS    ${expectation.test}: ${result === undefined ? 'not run' : result.state}; it passes on Kafka`,
     );
   }
   for (const { expectation, again } of outcomes) {
-    if (again && good.includes(expectation)) write(`2nd try  ${expectation.test}`);
+    if (again && good.includes(expectation)) write(`retried  ${expectation.test}`);
   }
   for (const { expectation, result } of outcomes) {
     if (expectation.kafka === 'not-settled')
-      write(`${result.state.padEnd(8)} ${expectation.test}: no target, with Kafka it is not settled`);
+      write(`${result.state.padEnd(8)} ${expectation.test}: not required, because it is unreliable on Kafka`);
   }
   for (const { later, test } of expected) {
     if (later !== undefined)
       write(
-        `later    ${test}: ${later.needs}${later.subtestsBefore > 0 ? `; ${later.subtestsBefore} subtests before that have to pass` : ''}`,
+        `deferred ${test}: ${later.needs}${later.subtestsBefore > 0 ? `; the first ${later.subtestsBefore} subtests must pass` : ''}`,
       );
   }
   const later = expected.filter((expectation) => expectation.later !== undefined).length;
   const partly = due.filter((expectation) => expectation.later !== undefined).length;
   write(
-    `\nlibrdkafka: ${good.length} of the ${due.length} tests pass that should (${partly} of them as far as they can yet); ${later} come later`,
+    `\nlibrdkafka: ${good.length} of ${due.length} required tests pass (${partly} are required ` + `only in part); ${later} deferred`,
   );
   write(
     `${good.length} passed, ${due.length - good.length} failed, ${expected.length - chosen.length} skipped`,

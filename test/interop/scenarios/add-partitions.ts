@@ -32,7 +32,7 @@ export const addPartitions: Scenario = {
       await member.leave();
       member = await context.join(options);
     }
-    await untilMembers([member], 'all records, those of the new partitions too', () => {
+    await untilMembers([member], 'all records, including those in the new partitions', () => {
       return member.received.distinct === rows.length;
     });
     await member.leave();

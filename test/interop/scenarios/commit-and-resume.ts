@@ -45,7 +45,7 @@ export const readAgain: Scenario = {
     for (const [partition, records] of Map.groupBy(again, (record) => record.partition)) {
       assert.equal(records[0]?.offset, 0, `first offset of partition ${partition}`);
     }
-    assert.deepEqual(byPosition(again), byPosition(once), 'both groups read the same');
+    assert.deepEqual(byPosition(again), byPosition(once), 'both groups read the same records');
     verifyRecords(client, again, rows);
   },
 };

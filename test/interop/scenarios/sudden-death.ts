@@ -7,7 +7,7 @@ import { newTopic } from './create-topic.ts';
 import { untilMembers } from './read-all.ts';
 
 export const suddenDeath: Scenario = {
-  name: 'rebalance, sudden death',
+  name: 'rebalance after a crash',
   async run(context) {
     const { client, rows, name } = context;
     const half = rows.length / 2;
@@ -31,7 +31,7 @@ export const suddenDeath: Scenario = {
     await untilMembers([survivor, doomed], `${half} records between both`, () => {
       return survivor.received.distinct + doomed.received.distinct >= half;
     });
-    assert.ok(doomed.received.distinct > 0, 'the second member reads its share');
+    assert.ok(doomed.received.distinct > 0, 'the second member reads its partitions');
 
     await doomed.kill();
     await client.produce(topic, 'none', { from: half, to: rows.length });

@@ -29,7 +29,7 @@ export async function runSecured(
   } finally {
     const reason = await broker.stop();
     const outcome = reason === undefined ? 'pass' : 'fail';
-    results.push({ client: 'moldau', scenario: 'lives', outcome, reason: reason ?? '', seconds: 0 });
+    results.push({ client: 'moldau', scenario: 'stays up', outcome, reason: reason ?? '', seconds: 0 });
   }
 }
 

@@ -27,7 +27,7 @@ export const INTENDED: readonly IntendedDifference[] = [
   },
   {
     pattern: /^describeConfigs broker\.entries(\[moldau\.|\.size)/,
-    reason: 'Moldau has configs of its own.',
+    reason: 'Moldau has additional configs.',
   },
   {
     pattern:

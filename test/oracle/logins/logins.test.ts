@@ -53,7 +53,7 @@ async function ourAnswers(folder: string): Promise<Answers> {
   }
 }
 
-test('log-ins: whatever is shown, the answers are those of Kafka', { timeout: 60_000 }, async (t) => {
+test('every authentication attempt gets the same responses as on Kafka', { timeout: 60_000 }, async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'moldau-keys-'));
   t.after(() => rmSync(folder, { recursive: true }));
   const kafkas = readAnswers(new URL('kafka-answers.txt', import.meta.url));

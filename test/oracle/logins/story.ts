@@ -114,20 +114,16 @@ async function attempts(server: LoginServer): Promise<readonly Attempt[]> {
 }
 
 function ofPlain(): Attempt[] {
-  const says = (what: string, message: string): Attempt => ({
-    mechanism: 'PLAIN',
-    what,
-    says: [() => message],
-  });
+  const plain = (what: string, message: string): Attempt => ({ mechanism: 'PLAIN', what, says: [() => message] });
   return [
-    says('right', '\0al\0al'),
-    says('wrong', '\0al\0wrong'),
-    says('of nobody', '\0nobody\0al'),
-    says('without a user', '\0\0al'),
-    says('without a password', '\0al\0'),
-    says('truncated', '\0al'),
-    says('empty', ''),
-    says('for somebody else', 'bo\0al\0al'),
+    plain('right', '\0al\0al'),
+    plain('wrong', '\0al\0wrong'),
+    plain('of nobody', '\0nobody\0al'),
+    plain('without a user', '\0\0al'),
+    plain('without a password', '\0al\0'),
+    plain('truncated', '\0al'),
+    plain('empty', ''),
+    plain('for somebody else', 'bo\0al\0al'),
     { mechanism: 'PLAIN', what: 'said twice', says: [() => '\0al\0al', () => '\0al\0al'] },
   ];
 }

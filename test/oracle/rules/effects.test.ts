@@ -360,7 +360,7 @@ async function playRound(cluster: SimulatedCluster, rules: readonly Rule[]): Pro
   return wrong;
 }
 
-test('a request changes exactly what its ACLs permit, whatever is granted or denied', async () => {
+test('a request changes exactly what its ACLs permit, for every set of ACLs', async () => {
   const wrong: string[] = [];
   for (const { name, rules } of ROUNDS)
     await simulate({ settings: SETTINGS }, async (cluster) => {

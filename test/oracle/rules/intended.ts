@@ -13,21 +13,21 @@ export const INTENDED: readonly IntendedDifference[] = [
   {
     request: 'CreateTopics',
     field: '.configs.configSource',
-    reason: 'Kafka writes min.insync.replicas into every new cluster itself (KIP-966).',
+    reason: 'Kafka sets min.insync.replicas on every new cluster (KIP-966).',
   },
   {
     request: 'FindCoordinator 3',
     field: 'errorMessage',
-    reason: 'Kafka says "NONE" with an answer that has no error.',
+    reason: 'Kafka sends the message "NONE" in a successful response.',
   },
   {
     request: 'DescribeQuorum',
     field: '.listeners.name',
-    reason: 'Kafka names the listener of its controller; ours has none beside that of the broker.',
+    reason: 'Kafka reports its controller listener. Moldau has none and reports the broker listener.',
   },
   ...['.listeners.host', '.listeners.port'].map((field) => ({
     request: 'DescribeQuorum',
     field,
-    reason: `${field}: belongs to the listener.`,
+    reason: `${field} belongs to that listener.`,
   })),
 ];

@@ -13,7 +13,7 @@ import { prepare, walk, type Server } from './walk.ts';
 
 const { values } = parseArgs({ options: { kafka: { type: 'string' }, prepare: { type: 'boolean' } } });
 if (values.kafka === undefined) {
-  process.stderr.write('usage: node tools/run.mjs test/oracle/rules/main.ts --kafka HOST:PORT [--prepare]\n');
+  process.stderr.write('usage: node tools/run.mjs test/oracle/acls/main.ts --kafka HOST:PORT [--prepare]\n');
   process.exit(2);
 }
 const port = Number(values.kafka.slice(values.kafka.lastIndexOf(':') + 1));
@@ -40,7 +40,7 @@ class Kafka implements Server {
       return await Promise.race([
         askByName(client, api, fields, version),
         delay(ANSWER_LIMIT_MS, undefined, { signal: late.signal }).then(() => {
-          throw new Error('no answer in time');
+          throw new Error('timed out waiting for a response');
         }),
       ]);
     } catch (error) {

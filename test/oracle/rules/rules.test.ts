@@ -46,7 +46,7 @@ async function ourAnswers(): Promise<Answers> {
   return answers;
 }
 
-test('rules: answers are those of Kafka, whatever is granted or taken away', async () => {
+test('responses match Kafka\'s for every set of ACLs', async () => {
   const kafka = readAnswers(new URL('kafka-answers.txt', import.meta.url));
   const found = new Map<string, string[]>();
   const used = new Set<string>();
@@ -67,6 +67,6 @@ test('rules: answers are those of Kafka, whatever is granted or taken away', asy
   assert.deepEqual(
     INTENDED.filter(({ reason }) => !used.has(reason)),
     [],
-    'differences that are no longer there',
+    'intended differences that no longer occur',
   );
 });

@@ -107,10 +107,10 @@ async function untilDone(
 ): Promise<string> {
   for (let tries = 0; tries < 50; tries += 1) {
     const text = textOf(await server.ask('admin', api, version, fields));
-    if (!PASSING.test(text) && !text.startsWith('{"noAnswer"')) return text;
+    if (!PASSING.test(text) && !text.startsWith('{"noResponse"')) return text;
     await server.settle();
   }
-  throw new Error(`${api} has not been answered without an error`);
+  throw new Error(`${api} still fails after 50 attempts`);
 }
 
 const textOf = (answer: StructValue): string =>
@@ -185,7 +185,7 @@ async function rulesCount(server: Server, host: string, count: number): Promise<
     if (resources !== undefined && known === count) return;
     await server.settle();
   }
-  throw new Error('the rules are not there');
+  throw new Error('the ACLs did not propagate');
 }
 
 /** @param isSupported returns whether the server implements the API */
@@ -218,7 +218,7 @@ async function answerOf(server: Server, request: Asked, subjects: Subjects): Pro
   }
 }
 
-const BUSY = /"(?:partitionE|e)rrorCode":(?:7|14|15|16)\b|"noAnswer"/;
+const BUSY = /"(?:partitionE|e)rrorCode":(?:7|14|15|16)\b|"noResponse"/;
 
 /** Fields that change from round to round regardless of the ACLs. */
 const MOVING =

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import test from 'node:test';
 import { CASES, evaluate } from './cases.ts';
 
-test('JAAS configs, principal mapping rules and certificate subjects mean what they mean in Kafka', () => {
+test('JAAS configs, principal mapping rules and certificate subjects are interpreted as in Kafka', () => {
   const recorded = readFileSync(new URL('kafka-results.txt', import.meta.url), 'utf8')
     .trimEnd()
     .split('\n');

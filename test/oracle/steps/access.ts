@@ -45,7 +45,7 @@ const rule = (memory: Memory, init: Partial<Rule> = {}): Rule => ({
 });
 
 const create = (name: string, rules: (memory: Memory) => readonly Rule[]): Step => ({
-  name: `access: create ${name}`,
+  name: `acls: create ${name}`,
   api: 'CreateAcls',
   settleMs: 300,
   fields: (memory) => ({ creations: rules(memory) }),
@@ -89,14 +89,14 @@ function sorted(answer: StructValue): unknown {
 }
 
 const describe = (name: string, init: (memory: Memory) => Record<string, unknown> = () => ({})): Step => ({
-  name: `access: describe ${name}`,
+  name: `acls: describe ${name}`,
   api: 'DescribeAcls',
   fields: (memory) => filterOf(memory, init(memory)),
   compared: sorted,
 });
 
 const remove = (name: string, filters: (memory: Memory) => readonly Record<string, unknown>[]): Step => ({
-  name: `access: delete ${name}`,
+  name: `acls: delete ${name}`,
   api: 'DeleteAcls',
   settleMs: 300,
   fields: (memory) => ({ filters: filters(memory) }),
@@ -105,29 +105,29 @@ const remove = (name: string, filters: (memory: Memory) => readonly Record<strin
 
 const RULES: readonly Step[] = [
   create('two', (memory) => [rule(memory), rule(memory, { operation: WRITE })]),
-  create('one of them again', (memory) => [rule(memory)]),
-  create('a prefix and everything', (memory) => [
+  create('a duplicate', (memory) => [rule(memory)]),
+  create('a prefix and a wildcard', (memory) => [
     rule(memory, { resourceName: 'acc', resourcePatternType: PREFIXED, host: '192.0.2.1' }),
     rule(memory, { resourceName: '*', principal: 'User:nobody', permissionType: DENY }),
   ]),
-  create('rules without a name, and of the cluster by a wrong one', (memory) => [
+  create('with an empty name and a wrong cluster name', (memory) => [
     rule(memory, { resourceName: '' }),
     rule(memory, { resourceType: CLUSTER }),
   ]),
-  create('a rule of any resource', (memory) => [rule(memory, { resourceType: ANY })]),
-  create('a rule of any pattern', (memory) => [rule(memory, { resourcePatternType: ANY })]),
-  create('a rule of what matches', (memory) => [rule(memory, { resourcePatternType: MATCH })]),
-  create('a rule of any operation', (memory) => [rule(memory, { operation: ANY })]),
-  create('a rule of any permission', (memory) => [rule(memory, { permissionType: ANY })]),
-  create('a rule of an unknown operation', (memory) => [rule(memory, { operation: 99 })]),
-  create('a rule of nobody', (memory) => [rule(memory, { principal: 'nobody' })]),
+  create('with ANY resource type', (memory) => [rule(memory, { resourceType: ANY })]),
+  create('with ANY pattern type', (memory) => [rule(memory, { resourcePatternType: ANY })]),
+  create('with MATCH pattern type', (memory) => [rule(memory, { resourcePatternType: MATCH })]),
+  create('with ANY operation', (memory) => [rule(memory, { operation: ANY })]),
+  create('with ANY permission', (memory) => [rule(memory, { permissionType: ANY })]),
+  create('with an unknown operation', (memory) => [rule(memory, { operation: 99 })]),
+  create('with a malformed principal', (memory) => [rule(memory, { principal: 'nobody' })]),
   create('nothing', () => []),
   describe('by name'),
-  describe('what names the topic', () => ({ patternTypeFilter: MATCH })),
+  describe('matching the topic', () => ({ patternTypeFilter: MATCH })),
   describe('by operation', () => ({ operation: WRITE })),
   describe('by principal', () => ({ principalFilter: 'User:nobody', resourceNameFilter: null })),
   describe('prefixes', () => ({ patternTypeFilter: PREFIXED, resourceNameFilter: 'acc' })),
-  describe('another kind', () => ({ resourceTypeFilter: GROUP })),
+  describe('another resource type', () => ({ resourceTypeFilter: GROUP })),
   describe('by permission', () => ({ permissionType: DENY, resourceNameFilter: '*' })),
 ];
 
@@ -168,7 +168,7 @@ const USERS: readonly Step[] = [
   alter('set two', (memory) => ({
     upsertions: [upsertion(memory, 'a'), upsertion(memory, 'b', { mechanism: 2, iterations: 8192 })],
   })),
-  alter('set what cannot be', (memory) => ({
+  alter('set invalid credentials', (memory) => ({
     upsertions: [
       upsertion(memory, 'few', { iterations: 4095 }),
       upsertion(memory, 'many', { iterations: 16_385 }),
@@ -179,26 +179,26 @@ const USERS: readonly Step[] = [
   alter('set one twice', (memory) => ({
     upsertions: [upsertion(memory, 'c'), upsertion(memory, 'c', { mechanism: 2 })],
   })),
-  alter('take away and set', (memory) => ({
+  alter('delete and set', (memory) => ({
     deletions: [{ name: `a-${memory.run}`, mechanism: 1 }],
     upsertions: [upsertion(memory, 'a', { mechanism: 2 })],
   })),
-  alter('take away what is not', (memory) => ({
+  alter('delete unknown credentials', (memory) => ({
     deletions: [
       { name: `none-${memory.run}`, mechanism: 1 },
       { name: `a-${memory.run}`, mechanism: 2 },
       { name: `b-${memory.run}`, mechanism: 9 },
     ],
   })),
-  users('two and one that is not', () => ['a', 'b', 'none']),
+  users('two known and one unknown', () => ['a', 'b', 'none']),
   users('one twice', () => ['a', 'a']),
-  alter('take both away', (memory) => ({
+  alter('delete both', (memory) => ({
     deletions: [
       { name: `a-${memory.run}`, mechanism: 1 },
       { name: `b-${memory.run}`, mechanism: 2 },
     ],
   })),
-  users('what is gone', () => ['a', 'b']),
+  users('deleted users', () => ['a', 'b']),
 ];
 
 export const access: readonly Step[] = [...RULES, ...CLEAN, ...USERS];

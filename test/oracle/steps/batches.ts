@@ -172,12 +172,12 @@ const recompressing = TARGETS.flatMap((target) => [
   ),
   ...CODEC_NAMES.slice(1)
     .filter((codec) => codec !== target)
-    .map((codec) => produce(`damaged ${codec}`, target, damaged(codec))),
-  fetch('all of it', target),
+    .map((codec) => produce(`corrupt ${codec}`, target, damaged(codec))),
+  fetch('all records', target),
   ...counts(target),
   ...CODEC_NAMES.slice(1)
     .filter((codec) => codec === target)
-    .map((codec) => produce('damaged, in the codec of the topic', target, damaged(codec))),
+    .map((codec) => produce('corrupt, in the topic\'s codec', target, damaged(codec))),
 ]);
 
 /** A batch whose records have the offsets 0, 1 and 3, while its header says 0 to 2. */
@@ -228,7 +228,7 @@ const senseless = [
   produce('a base timestamp of -2^60', 'senseless', withInt64(BATCH_BASE_TIMESTAMP_AT, -(2n ** 60n))),
   produce('a max timestamp of 2^60', 'senseless', withInt64(BATCH_MAX_TIMESTAMP_AT, 2n ** 60n)),
   produce('a base offset of 2^60', 'senseless', withInt64(BATCH_BASE_OFFSET_AT, 2n ** 60n)),
-  fetch('all of it', 'senseless'),
+  fetch('all records', 'senseless'),
 ];
 
 const stamping = [
@@ -276,11 +276,11 @@ const sizes = [
   fetch('a limit below a batch', 'small', { maxBytes: SMALL - 1 }),
   fetch('a limit of one batch', 'small', { maxBytes: SMALL }),
   fetch('a limit of two', 'small', { maxBytes: 2 * SMALL }),
-  fetch('no room at all', 'small', { maxBytes: 0 }),
-  fetch('no room in the partition', 'small', { partitionMaxBytes: 0 }),
-  fetch('two partitions, room for one batch', 'small', { maxBytes: SMALL }, [0, 1]),
-  fetch('two partitions, room for two batches', 'small', { maxBytes: 2 * SMALL }, [0, 1]),
-  fetch('two partitions, room for three', 'small', { maxBytes: 3 * SMALL }, [0, 1]),
+  fetch('maxBytes 0', 'small', { maxBytes: 0 }),
+  fetch('partitionMaxBytes 0', 'small', { partitionMaxBytes: 0 }),
+  fetch('two partitions, a limit of one batch', 'small', { maxBytes: SMALL }, [0, 1]),
+  fetch('two partitions, a limit of two batches', 'small', { maxBytes: 2 * SMALL }, [0, 1]),
+  fetch('two partitions, a limit of three batches', 'small', { maxBytes: 3 * SMALL }, [0, 1]),
   fetch('two partitions, one batch each', 'small', { partitionMaxBytes: SMALL }, [0, 1]),
   fetch('two partitions, less than a batch each', 'small', { partitionMaxBytes: SMALL - 1 }, [0, 1]),
   fetch('the other partition first', 'small', { maxBytes: SMALL }, [1, 0]),

@@ -6,9 +6,9 @@ export const configs: Step[] = [
   alter('set', [{ name: 'retention.ms', configOperation: 0, value: '86400000' }]),
   alter('set, unknown', [{ name: 'no.such', configOperation: 0, value: '1' }]),
   alter('set, bad value', [{ name: 'retention.ms', configOperation: 0, value: 'x' }]),
-  alter('append to no list', [{ name: 'retention.ms', configOperation: 2, value: '1' }]),
+  alter('append to a non-list', [{ name: 'retention.ms', configOperation: 2, value: '1' }]),
   alter('unknown operation', [{ name: 'retention.ms', configOperation: 9, value: '1' }]),
-  alter('twice the same', [
+  alter('duplicate key', [
     { name: 'retention.ms', configOperation: 0, value: '1' },
     { name: 'retention.ms', configOperation: 0, value: '2' },
   ]),
@@ -21,11 +21,11 @@ export const configs: Step[] = [
     resourceType: BROKER,
     resourceName: '99',
   })),
-  alter('broker name no number', [{ name: 'log.retention.ms', configOperation: 0, value: '1' }], () => ({
+  alter('non-numeric broker ID', [{ name: 'log.retention.ms', configOperation: 0, value: '1' }], () => ({
     resourceType: BROKER,
     resourceName: 'x',
   })),
-  alter('unknown kind', [{ name: 'retention.ms', configOperation: 0, value: '1' }], () => ({
+  alter('unknown resource type', [{ name: 'retention.ms', configOperation: 0, value: '1' }], () => ({
     resourceType: 77,
     resourceName: 'x',
   })),
@@ -59,7 +59,7 @@ export const configs: Step[] = [
     }),
   },
   {
-    name: 'configs: unknown kind',
+    name: 'configs: unknown resource type',
     api: 'DescribeConfigs',
     fields: () => ({ resources: [{ resourceType: 77, resourceName: 'x', configurationKeys: null }] }),
   },

@@ -45,7 +45,7 @@ export const consumerGroups: Step[] = [
   beat('no partitions', (memory) => ({ ...joining(memory), topicPartitions: null })),
   beat('unknown assignor', (memory) => ({ ...joining(memory), serverAssignor: 'made-up' })),
   beat('invalid epoch', () => ({ memberEpoch: -3 })),
-  beat('away without an instance id', () => ({ memberEpoch: -2 })),
+  beat('static leave without an instance id', () => ({ memberEpoch: -2 })),
   beat('invalid expression', (memory) => ({
     ...joining(memory),
     subscribedTopicNames: null,
@@ -53,11 +53,11 @@ export const consumerGroups: Step[] = [
   })),
   beat('join', joining),
   beat('stay', () => ({ memberEpoch: 2 })),
-  beat('stay, in an epoch to come', () => ({ memberEpoch: 9 })),
-  beat('stay, in an old epoch', () => ({ memberEpoch: 1 })),
+  beat('stay, with a future epoch', () => ({ memberEpoch: 9 })),
+  beat('stay, with an old epoch', () => ({ memberEpoch: 1 })),
   beat('unknown member', () => ({ memberEpoch: 2, memberId: 'nobody' })),
   beat('unknown instance', () => ({ memberEpoch: 2, instanceId: 'nobody' })),
-  beat('subscribe to a topic that is not there', () => ({
+  beat('subscribe to an unknown topic', () => ({
     memberEpoch: 2,
     subscribedTopicNames: ['no-such-topic'],
   })),

@@ -23,7 +23,7 @@ export const ending: Step[] = [
   },
   ...(
     [
-      ['unknown kind', 7, 0],
+      ['unknown election type', 7, 0],
       ['unknown topic', 0, 0, 'no-such'],
       ['unclean, unknown partition', 1, 44],
       ['negative partition', 0, -1],

@@ -9,7 +9,7 @@ const APPEND = 2;
 const own = (m: Memory) => ({ resourceType: GROUP, resourceName: `${group(m)}-settings` });
 
 const change = (name: string, key: string, value: string | null, operation = SET): Step =>
-  alter(`group settings, ${name}`, [{ name: key, configOperation: operation, value }], own);
+  alter(`group configs, ${name}`, [{ name: key, configOperation: operation, value }], own);
 
 const describe = (
   name: string,
@@ -17,7 +17,7 @@ const describe = (
   resource = own,
   version?: number,
 ): Step => ({
-  name: `configs: group settings, ${name}`,
+  name: `configs: group configs, ${name}`,
   api: 'DescribeConfigs',
   ...(version === undefined ? {} : { version }),
   fields: (m) => ({ includeSynonyms: true, resources: [{ ...resource(m), configurationKeys }] }),
@@ -32,18 +32,18 @@ export const groupSettings: Step[] = [
   ...[1, 2, 3].map((version) => describe(`version ${version}`, NAMES, own, version)),
   change('unknown', 'no.such', '1'),
   change('unknown removed', 'no.such', null, DELETE),
-  change('no number', 'consumer.session.timeout.ms', 'x'),
+  change('non-numeric', 'consumer.session.timeout.ms', 'x'),
   change('below the bound', 'consumer.session.timeout.ms', '1'),
   change('above the bound', 'consumer.session.timeout.ms', '99999999'),
   change('heartbeats slower than sessions', 'consumer.heartbeat.interval.ms', '14000'),
   change('append', 'consumer.session.timeout.ms', '1', APPEND),
-  alter('group settings, no name', [{ name: NAMES[0], configOperation: SET, value: '50000' }], () => ({
+  alter('group configs, no name', [{ name: NAMES[0], configOperation: SET, value: '50000' }], () => ({
     resourceType: GROUP,
     resourceName: '',
   })),
   describe('no name', null, () => ({ resourceType: GROUP, resourceName: '' })),
   {
-    name: 'replace configs: group settings',
+    name: 'replace configs: group configs',
     api: 'AlterConfigs',
     settleMs: 300,
     fields: (m) => ({
@@ -52,14 +52,14 @@ export const groupSettings: Step[] = [
   },
   describe('replaced', NAMES),
   {
-    name: 'replace configs: group settings, none',
+    name: 'replace configs: group configs, none',
     api: 'AlterConfigs',
     settleMs: 300,
     fields: (m) => ({ resources: [{ ...own(m), configs: [] }] }),
   },
   describe('none', NAMES),
   {
-    name: 'config resources: unknown kind beside a known one',
+    name: 'config resources: an unknown type and a known type',
     api: 'ListConfigResources',
     fields: () => ({ resourceTypes: [GROUP, 3] }),
   },

@@ -16,7 +16,7 @@ export const groups: Step[] = [
     fields: (m) => ({ keyType: 0, coordinatorKeys: [group(m)] }),
   },
   {
-    name: 'coordinator: unknown kind',
+    name: 'coordinator: unknown key type',
     api: 'FindCoordinator',
     fields: () => ({ keyType: 9, coordinatorKeys: ['x'] }),
   },
@@ -80,7 +80,7 @@ export const groups: Step[] = [
   commit('by the member', () => ({})),
   commit('wrong generation', () => ({ generationIdOrMemberEpoch: 99 })),
   commit('unknown member', () => ({ memberId: 'nobody' })),
-  commit('from outside', () => ({ generationIdOrMemberEpoch: -1, memberId: '' })),
+  commit('by a non-member', () => ({ generationIdOrMemberEpoch: -1, memberId: '' })),
   commit('long metadata', () => ({}), { committedMetadata: 'x'.repeat(5000) }),
   commit(
     'unknown topic',
@@ -138,7 +138,7 @@ export const groups: Step[] = [
   member('leave: unknown member', 'LeaveGroup', () => ({ members: [{ memberId: 'nobody' }] })),
   member('leave', 'LeaveGroup', (m) => ({ members: [{ memberId: m.memberId, reason: 'done' }] })),
   member('heartbeat: has left', 'Heartbeat', (m) => ({ generationId: m.generationId, memberId: m.memberId })),
-  commit('empty group, from outside', () => ({ generationIdOrMemberEpoch: -1, memberId: '' })),
+  commit('empty group, by a non-member', () => ({ generationIdOrMemberEpoch: -1, memberId: '' })),
   { name: 'describe: empty', api: 'DescribeGroups', fields: (m) => ({ groups: [group(m)] }) },
   member('offset delete', 'OffsetDelete', (m) => ({
     topics: [{ name: topic(m), partitions: [{ partitionIndex: 0 }, { partitionIndex: 44 }] }],

@@ -50,9 +50,9 @@ export const quorum: Step[] = [
   quorumOf('nothing', () => []),
   quorumOf('no partition', () => [[METADATA, []]]),
   quorumOf('another partition', () => [[METADATA, [1]]]),
-  quorumOf('another partition beside', () => [[METADATA, [0, 1]]]),
+  quorumOf('an additional partition', () => [[METADATA, [0, 1]]]),
   quorumOf('a topic', (name) => [[name, [0]]]),
-  quorumOf('a topic beside', (name) => [
+  quorumOf('an additional topic', (name) => [
     [METADATA, [0]],
     [name, [0]],
   ]),

@@ -80,12 +80,12 @@ const wrong: readonly [name: string, entry: (m: Memory) => Entry][] = [
       ops: [bytes(1)],
     }),
   ],
-  ['no address', () => ({ entity: [['ip', 'no address at all']], ops: [['connection_creation_rate', 1]] })],
+  ['an invalid address', () => ({ entity: [['ip', 'no address at all']], ops: [['connection_creation_rate', 1]] })],
   [
-    'a key of addresses for a user',
+    'an IP quota for a user',
     (m) => ({ entity: [['user', user(m)]], ops: [['connection_creation_rate', 1]] }),
   ],
-  ['a key of users for an address', () => ({ entity: [['ip', ADDRESS]], ops: [bytes(1)] })],
+  ['a user quota for an address', () => ({ entity: [['ip', ADDRESS]], ops: [bytes(1)] })],
   ['an unknown key', (m) => ({ entity: [['user', user(m)]], ops: [['no_such_quota', 1]] })],
   ['zero', (m) => ({ entity: [['user', user(m)]], ops: [bytes(0)] })],
   ['negative', (m) => ({ entity: [['user', user(m)]], ops: [bytes(-1)] })],
@@ -118,7 +118,7 @@ const wrong: readonly [name: string, entry: (m: Memory) => Entry][] = [
     }),
   ],
   ['removing an unknown key', (m) => ({ entity: [['user', user(m)]], ops: [['no_such_quota', null]] })],
-  ['removing what is not there', (m) => ({ entity: [['user', user(m)]], ops: [bytes(null)] })],
+  ['removing an unset quota', (m) => ({ entity: [['user', user(m)]], ops: [bytes(null)] })],
   ['no operation', (m) => ({ entity: [['user', user(m)]], ops: [] })],
   [
     'one good and one bad key',
@@ -218,7 +218,7 @@ export const quotas: readonly Step[] = [
   alter('a user, one key changed, one removed', (m) => [
     { entity: [['user', user(m)]], ops: [bytes(5), ['request_percentage', null]] },
   ]),
-  describe('a user after it', (m) => [['user', EXACT, user(m)]], { strict: true }),
+  describe('a user after the change', (m) => [['user', EXACT, user(m)]], { strict: true }),
   ...[0, 1, 2, 3, 4, 5].map((i) =>
     alter(`removal ${i}`, (m) => [
       {
@@ -233,6 +233,6 @@ export const quotas: readonly Step[] = [
       },
     ]),
   ),
-  describe('a user that is gone', (m) => [['user', EXACT, user(m)]]),
+  describe('a removed user', (m) => [['user', EXACT, user(m)]]),
   describe('any address, none left', () => [['ip', ANY, null]]),
 ];

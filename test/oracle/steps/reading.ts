@@ -14,8 +14,8 @@ export const reading: Step[] = [
   fetch('unknown topic', { fetchOffset: 0 }, {}, () => 'no-such'),
   fetch('unknown partition', { fetchOffset: 0, partition: 44 }),
   fetch('later leader epoch', { fetchOffset: 0, currentLeaderEpoch: 9 }),
-  fetch('last epoch that never was', { fetchOffset: 0, lastFetchedEpoch: 9 }),
-  fetch('session that never was', { fetchOffset: 0 }, { sessionId: 12_345, sessionEpoch: 5 }),
+  fetch('unknown last fetched epoch', { fetchOffset: 0, lastFetchedEpoch: 9 }),
+  fetch('unknown session', { fetchOffset: 0 }, { sessionId: 12_345, sessionEpoch: 5 }),
   {
     ...fetch('new session', { fetchOffset: 7 }, { sessionEpoch: 0 }),
     keep: (answer, m) => (m.sessionId = answer['sessionId'] as number),

@@ -55,11 +55,11 @@ const moveLogs = (
 });
 
 export const reassignments: Step[] = [
-  reassign('to where it is', [[0, [0]]]),
-  reassign('to where it is, first version', [[0, [0]]], { version: 0 }),
-  reassign('cancel what is not', [[0, null]]),
-  reassign('to none', [[0, []]]),
-  reassign('to nobody', [[0, [99]]]),
+  reassign('to the current broker', [[0, [0]]]),
+  reassign('to the current broker, first version', [[0, [0]]], { version: 0 }),
+  reassign('cancel without a reassignment', [[0, null]]),
+  reassign('to no replicas', [[0, []]]),
+  reassign('to an unknown broker', [[0, [99]]]),
   reassign('to a negative broker', [[0, [-1]]]),
   reassign('to one broker twice', [[0, [0, 0]]]),
   reassign('unknown partition', [[44, [0]]]),
@@ -67,7 +67,7 @@ export const reassignments: Step[] = [
   reassign('unknown topic', [[0, [0]]], { topic: 'no-such' }),
   reassign('cancel of an unknown topic', [[0, null]], { topic: 'no-such' }),
   reassign('more replicas, not allowed', [[0, [0, 99]]], { fields: { allowReplicationFactorChange: false } }),
-  reassign('the same number, when that is asked', [[0, [0]]], {
+  reassign('same replication factor, changes not allowed', [[0, [0]]], {
     fields: { allowReplicationFactorChange: false },
   }),
   reassign('several', [
@@ -100,9 +100,9 @@ export const reassignments: Step[] = [
     fields: (m) => ({ topics: [{ topic: topic(m), partitions: [0] }] }),
   },
   { name: 'log dirs: of no topic', api: 'DescribeLogDirs', fields: () => ({ topics: [] }) },
-  moveLogs('to where they are', (here) => [here], [0, 1, 44, -1]),
-  moveLogs('to where they are, first version', (here) => [here], [0, 0], 1),
-  moveLogs('with a slash behind', (here) => [`${here}/`], [0]),
+  moveLogs('to the current directory', (here) => [here], [0, 1, 44, -1]),
+  moveLogs('to the current directory, first version', (here) => [here], [0, 0], 1),
+  moveLogs('with a trailing slash', (here) => [`${here}/`], [0]),
   moveLogs('elsewhere', () => ['/no/such/folder'], [0, 44]),
   moveLogs('to a relative path', () => ['data'], [0]),
   moveLogs('nowhere', () => [], []),

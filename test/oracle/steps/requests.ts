@@ -38,7 +38,7 @@ export function batch(
 }
 
 export function damaged(at: (bytes: Uint8Array) => number): Uint8Array {
-  const bytes = batch(['damaged']);
+  const bytes = batch(['corrupt']);
   bytes[at(bytes)]! ^= 1;
   return bytes;
 }

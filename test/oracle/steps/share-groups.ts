@@ -38,7 +38,7 @@ const describe = (name: string, groupIds: (m: Memory) => string[]): Step => ({
 
 const members: Step[] = [
   alter(
-    'group settings, share groups begin at the start',
+    'group configs, share.auto.offset.reset=earliest',
     [{ name: 'share.auto.offset.reset', configOperation: 0, value: 'earliest' }],
     shareSettings,
   ),
@@ -56,7 +56,7 @@ const members: Step[] = [
   { ...beat('join', joining, BEGUN_MS), keep: keepEpoch },
   { ...beat('stay', () => ({}), BEGUN_MS), keep: keepEpoch },
   { ...beat('stay again', () => ({})), keep: keepEpoch },
-  beat('stay, in an epoch to come', () => ({ memberEpoch: 99 })),
+  beat('stay, with a future epoch', () => ({ memberEpoch: 99 })),
   beat('unknown member', () => ({ memberId: OTHER })),
   describe('a group', (m) => [shares(m)]),
   { name: 'share group: as a classic one', api: 'DescribeGroups', fields: (m) => ({ groups: [shares(m)] }) },
@@ -91,7 +91,7 @@ const move = (
   partitionIndex: number,
   startOffset: number,
 ): Step => ({
-  name: `share offsets: move ${name}`,
+  name: `share offsets: alter ${name}`,
   api: 'AlterShareGroupOffsets',
   fields: (m) => ({
     groupId: shares(m),
@@ -100,7 +100,7 @@ const move = (
 });
 
 const forget = (name: string, topicName: (m: Memory) => string, groupId = shares): Step => ({
-  name: `share offsets: forget ${name}`,
+  name: `share offsets: delete ${name}`,
   api: 'DeleteShareGroupOffsets',
   fields: (m) => ({ groupId: groupId(m), topics: [{ topicName: topicName(m) }] }),
 });
@@ -121,16 +121,16 @@ const places: Step[] = [
   beat('leave', () => ({ memberEpoch: -1 })),
   beat('leave again', () => ({ memberEpoch: -1 })),
   describe('an empty group', (m) => [shares(m)]),
-  move('it', topic, 0, 4),
-  offsets('moved'),
+  move('the topic', topic, 0, 4),
+  offsets('after altering'),
   move('an unknown partition', topic, 9, 1),
   move('an unknown topic', () => 'no-such-topic', 0, 1),
-  move('it below zero', topic, 0, -5),
+  move('to a negative offset', topic, 0, -5),
   forget('an unknown topic', () => 'no-such-topic'),
   forget('no group', topic, (m) => `${shares(m)}-not`),
-  forget('it', topic),
-  forget('it again', topic),
-  offsets('forgotten'),
+  forget('the topic', topic),
+  forget('the topic again', topic),
+  offsets('after deleting'),
   { name: 'share group: delete', api: 'DeleteGroups', fields: (m) => ({ groupsNames: [shares(m)] }) },
   describe('a deleted group', (m) => [shares(m)]),
 ];

@@ -103,10 +103,10 @@ const oneMember: Step[] = [
   take('begin', 0, [], { maxRecords: 1 }),
   take('wrong epoch', 7),
   say('one of each', 1, [[0, 2, ACCEPT, RELEASE, REJECT]]),
-  take('what was given back', 2, [], ONE),
-  say('what is done', 3, [[0, 0, ACCEPT]]),
-  say('what is not acquired', 4, [[3, 3, ACCEPT]]),
-  say('what nobody has had', 5, [[400, 400, ACCEPT]]),
+  take('the released record', 2, [], ONE),
+  say('an accepted record', 3, [[0, 0, ACCEPT]]),
+  say('a record that is not acquired', 4, [[3, 3, ACCEPT]]),
+  say('an offset beyond the log end', 5, [[400, 400, ACCEPT]]),
   say('backwards', 6, [[1, 0, ACCEPT]]),
   say('no type', 7, [[1, 1]]),
   say('an unknown type', 8, [[1, 1, 9]]),
@@ -117,7 +117,7 @@ const oneMember: Step[] = [
   ]),
   say('an unknown topic', 11, [[1, 1, ACCEPT]], { topicId: NOBODY }),
   say('an unknown partition', 12, [[1, 1, ACCEPT]], { partition: 9 }),
-  say('renew without saying so', 13, [[1, 1, RENEW]]),
+  say('renew without isRenewAck', 13, [[1, 1, RENEW]]),
   say('renew', 14, [[1, 1, RENEW]], { fields: { isRenewAck: true } }),
   say('a gap', 15, [[1, 1, 0]]),
   take('as many records as wanted', 16, [], { ...ONE, maxRecords: 2 }),
@@ -133,15 +133,15 @@ const oneMember: Step[] = [
   }),
   say('accept the rest', 20, [[3, 5, ACCEPT]]),
   take('the last', 21),
-  take('nothing more is wanted', -1, [[6, 8, ACCEPT]]),
-  say('after the end', 22, [[6, 6, ACCEPT]]),
+  take('close the session', -1, [[6, 8, ACCEPT]]),
+  say('after closing the session', 22, [[6, 6, ACCEPT]]),
 ];
 
 /** Sends the steps as a second member on a separate connection. */
 const byOther = (steps: readonly Step[]): Step[] =>
   steps.map((step) => ({
     ...step,
-    name: `${step.name}, by another`,
+    name: `${step.name}, by the second member`,
     by: OTHER,
     fields: (m) => ({ ...step.fields(m), memberId: OTHER }),
   }));
@@ -152,7 +152,7 @@ const LOST_MS = 1500;
 
 const twoMembers: Step[] = [
   alter(
-    'group settings, short locks and two deliveries',
+    'group configs, short locks and two deliveries',
     [
       { name: 'share.record.lock.duration.ms', configOperation: 0, value: '1000' },
       { name: 'share.delivery.count.limit', configOperation: 0, value: '2' },
@@ -162,19 +162,19 @@ const twoMembers: Step[] = [
   produce('for two members', () => batch(['j', 'k']), { topic: shareTopic }),
   take('the first of two', 0, [], ONE),
   ...byOther([take('the second of two', 0, [], ONE), take('no third', 1, [], NOW_OR_NOT)]),
-  say('give the first back', 1, [[9, 9, RELEASE]]),
-  ...byOther([take('what was given back', 2, [], ONE), say('what is its own', 3, [[9, 10, ACCEPT]])]),
-  say('what another has accepted', 2, [[9, 9, ACCEPT]]),
-  produce('to be lost', () => batch(['l']), { topic: shareTopic }),
-  { ...take('and keep it for too long', 3, [], ONE), settleMs: LOST_MS },
+  say('release the first', 1, [[9, 9, RELEASE]]),
+  ...byOther([take('the released record', 2, [], ONE), say('its acquired records', 3, [[9, 10, ACCEPT]])]),
+  say('a record that the other member accepted', 2, [[9, 9, ACCEPT]]),
+  produce('for lock expiry', () => batch(['l']), { topic: shareTopic }),
+  { ...take('and let the lock expire', 3, [], ONE), settleMs: LOST_MS },
   say('too late', 4, [[11, 11, ACCEPT]]),
   ...byOther([
-    take('what was lost by time', 4, [], ONE),
-    say('give it back as well', 5, [[11, 11, RELEASE]]),
+    take('the record whose lock expired', 4, [], ONE),
+    say('release it again', 5, [[11, 11, RELEASE]]),
   ]),
-  take('nothing: it was delivered too often', 5, [], NOW_OR_NOT),
-  say('the end', -1, []),
-  ...byOther([say('the end', -1, [])]),
+  take('nothing, because the delivery limit is reached', 5, [], NOW_OR_NOT),
+  say('close the session', -1, []),
+  ...byOther([say('close the session', -1, [])]),
 ];
 
 export const shareRecords: readonly Step[] = [...oneMember, ...twoMembers];

@@ -73,10 +73,10 @@ export const streamsGroups: Step[] = [
   without('no active tasks', { activeTasks: null }),
   without('standby tasks', { standbyTasks: [{ subtopologyId: '0', partitions: [0] }] }),
   beat('invalid epoch', () => ({ memberEpoch: -3 })),
-  beat('away', () => ({ memberEpoch: -2 })),
+  beat('static leave', () => ({ memberEpoch: -2 })),
   changed('a regular expression', () => ({ sourceTopicRegex: ['a.*'] })),
-  changed('a topic of the broker', () => ({ sourceTopics: ['__consumer_offsets'] })),
-  changed('no topic name', () => ({ sourceTopics: ['no/name'] })),
+  changed('an internal topic as source', () => ({ sourceTopics: ['__consumer_offsets'] })),
+  changed('an invalid topic name', () => ({ sourceTopics: ['no/name'] })),
   changed('a changelog with partitions', (memory) => ({
     stateChangelogTopics: [{ name: changelog(memory), partitions: 2 }],
   })),
@@ -84,7 +84,7 @@ export const streamsGroups: Step[] = [
     sourceTopics: [],
     stateChangelogTopics: [{ name: changelog(memory) }],
   })),
-  changed('a repartition topic that nobody writes', (memory) => ({
+  changed('a repartition topic without a writer', (memory) => ({
     repartitionSourceTopics: [{ name: `${program(memory)}-repartition` }],
   })),
   setting('streams.initial.rebalance.delay.ms', '0'),
@@ -101,14 +101,14 @@ export const streamsGroups: Step[] = [
       }),
     1_000,
   ),
-  describe('topics are being made', (memory) => [program(memory)]),
-  beat('the topics are there', () => ({ memberEpoch: 2 })),
+  describe('while internal topics are created', (memory) => [program(memory)]),
+  beat('after internal topics are created', () => ({ memberEpoch: 2 })),
   beat('stay', () => ({ memberEpoch: 3 })),
-  beat('stay, in an epoch to come', () => ({ memberEpoch: 9 })),
-  beat('stay, in an old epoch', () => ({ memberEpoch: 1 })),
+  beat('stay, with a future epoch', () => ({ memberEpoch: 9 })),
+  beat('stay, with an old epoch', () => ({ memberEpoch: 1 })),
   beat('unknown member', () => ({ memberEpoch: 3, memberId: 'nobody' })),
   beat('a topology without joining', (memory) => ({ ...joining(memory), memberEpoch: 3 })),
-  beat('tasks that there are not', () => ({
+  beat('unknown tasks', () => ({
     memberEpoch: 3,
     activeTasks: [{ subtopologyId: '0', partitions: [99] }],
     standbyTasks: [],
@@ -121,7 +121,7 @@ export const streamsGroups: Step[] = [
   about('as a consumer group', 'ConsumerGroupDescribe', (memory) => ({ groupIds: [program(memory)] })),
   about('list', 'ListGroups', () => ({ statesFilter: [], typesFilter: ['streams'] })),
   about('delete with members', 'DeleteGroups', (memory) => ({ groupsNames: [program(memory)] })),
-  about('a member of another kind', 'ConsumerGroupHeartbeat', (memory) => ({
+  about('a member of another protocol', 'ConsumerGroupHeartbeat', (memory) => ({
     groupId: program(memory),
     memberId: 'one',
     memberEpoch: 0,
@@ -136,7 +136,7 @@ export const streamsGroups: Step[] = [
   setting('streams.rack.aware.assignment.tags', 'zone,rack'),
   setting('streams.task.offset.interval.ms', '20000'),
   beat('a missing client tag', () => ({ memberEpoch: 4 })),
-  beat('the program is to end', () => ({ memberEpoch: 5, shutdownApplication: true })),
+  beat('request application shutdown', () => ({ memberEpoch: 5, shutdownApplication: true })),
   beat('leave', () => ({ memberEpoch: -1 })),
   describe('an empty group', (memory) => [program(memory)]),
   about('delete', 'DeleteGroups', (memory) => ({ groupsNames: [program(memory)] })),

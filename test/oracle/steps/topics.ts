@@ -4,7 +4,7 @@ import { NOBODY, topic, compacted, list, create } from './requests.ts';
 
 export const topics: Step[] = [
   {
-    name: 'cluster: who is there',
+    name: 'cluster: brokers',
     api: 'DescribeCluster',
     fields: () => ({}),
     keep: (answer, m) => (m.brokerId = list(answer['brokers'])[0]!['brokerId'] as number),
@@ -27,7 +27,7 @@ export const topics: Step[] = [
   create('no partitions', (m) => ({ name: `${topic(m)}-x`, numPartitions: 0 })),
   create('too many replicas', (m) => ({ name: `${topic(m)}-x`, replicationFactor: 3 })),
   create('no replicas', (m) => ({ name: `${topic(m)}-x`, replicationFactor: 0 })),
-  create('unknown setting', (m) => ({ name: `${topic(m)}-x`, configs: [{ name: 'no.such', value: '1' }] })),
+  create('unknown config', (m) => ({ name: `${topic(m)}-x`, configs: [{ name: 'no.such', value: '1' }] })),
   create('bad value', (m) => ({ name: `${topic(m)}-x`, configs: [{ name: 'retention.ms', value: 'x' }] })),
   create('null value', (m) => ({ name: `${topic(m)}-x`, configs: [{ name: 'retention.ms', value: null }] })),
   create('assignment and count', (m) => ({
@@ -35,7 +35,7 @@ export const topics: Step[] = [
     numPartitions: 2,
     assignments: [{ partitionIndex: 0, brokerIds: [1] }],
   })),
-  create('assignment to nobody', (m) => ({
+  create('assignment to an unknown broker', (m) => ({
     name: `${topic(m)}-x`,
     numPartitions: -1,
     replicationFactor: -1,
@@ -135,7 +135,7 @@ export const topics: Step[] = [
     [
       ['assigned, too few', [[0]], 6],
       ['assigned, too many', [[0], [0]], 5],
-      ['assigned to nobody', [[99]], 5],
+      ['assigned to an unknown broker', [[99]], 5],
       ['assigned to one broker twice', [[0, 0]], 5],
       ['assigned to none', [[]], 5],
       ['assigned', [[0]], 5],

@@ -222,15 +222,15 @@ export const transactionsInPartitions: readonly Step[] = [
   produce('the first of its transaction', 'one', 0),
   produce('the second', 'one', 1),
   produce('the second again', 'one', 1),
-  produce('one missing', 'one', 3),
-  produce('of no transaction, while one is open', 'one', 2, { transactional: false, transactionalId: null }),
+  produce('a sequence gap', 'one', 3),
+  produce('non-transactional, while a transaction is open', 'one', 2, { transactional: false, transactionalId: null }),
   ...look('while one is open'),
-  produce('a plain batch behind it', 'manual', 0, { transactional: false, transactionalId: null }),
+  produce('a plain batch after it', 'manual', 0, { transactional: false, transactionalId: null }),
   end('one', false, 3),
   ...look('after the abort'),
   produce('not part of the next transaction', 'one', 2),
   addPartition('one'),
-  produce('goes on in the next transaction', 'one', 2),
+  produce('continues in the next transaction', 'one', 2),
   end('one', true, 3),
   ...look('after the commit'),
 
@@ -240,7 +240,7 @@ export const transactionsInPartitions: readonly Step[] = [
   produce('the second, version 12', 'two', 1, { version: ADDED }),
   ...look('while a transaction of version 2 is open'),
   end('two', true, 5),
-  produce('behind its marker', 'two', 2, { version: ADDED, epoch: -1 }),
+  produce('after its marker', 'two', 2, { version: ADDED, epoch: -1 }),
   produce('the next epoch, not from 0', 'two', 2, { version: ADDED }),
   produce('the next epoch', 'two', 0, { version: ADDED }),
   ...look('after a commit of version 2'),
@@ -248,16 +248,16 @@ export const transactionsInPartitions: readonly Step[] = [
   ...look('after an abort of version 2'),
 
   // Manual markers.
-  mark('of nothing', 'manual', { committed: true, epoch: 1 }),
-  mark('of nothing, again', 'manual', { committed: false, epoch: 1 }),
+  mark('without a transaction', 'manual', { committed: true, epoch: 1 }),
+  mark('without a transaction, again', 'manual', { committed: false, epoch: 1 }),
   mark('an older epoch', 'manual', { committed: true }),
   mark('an older coordinator', 'manual', { committed: true, epoch: 1, coordinatorEpoch: 9 }),
-  mark('of nothing, version 2, the same epoch', 'manual', {
+  mark('without a transaction, version 2, the same epoch', 'manual', {
     committed: true,
     transactionVersion: 2,
     epoch: 1,
   }),
-  mark('of nothing, version 2, the next epoch', 'manual', {
+  mark('without a transaction, version 2, the next epoch', 'manual', {
     committed: true,
     transactionVersion: 2,
     epoch: 2,
@@ -266,17 +266,17 @@ export const transactionsInPartitions: readonly Step[] = [
   mark('unknown topic', 'manual', { committed: true, epoch: 2, topic: 'oracle-none' }),
   produce('plain, of an epoch that a marker has fenced', 'manual', 1, { ...PLAIN, epoch: 1 }),
   produce('plain, the new epoch not from 0', 'manual', 1, { ...PLAIN, epoch: 2 }),
-  ...look('after markers by hand'),
+  ...look('after manual markers'),
 
   // DeleteRecords during an open transaction.
   addPartition('one'),
   produce('to be deleted', 'one', 3),
-  produce('a plain batch behind what will be deleted', 'manual', 0, {
+  produce('a plain batch after the one to be deleted', 'manual', 0, {
     ...PLAIN,
     epoch: 2,
   }),
   named(
-    'delete what is open',
+    'delete the open transaction\'s records',
     'DeleteRecords',
     (m) => ({
       timeoutMs: 5000,
@@ -291,5 +291,5 @@ export const transactionsInPartitions: readonly Step[] = [
   ),
   ...look('after the deletion'),
   end('one', true, 3),
-  ...look('after the end of what was deleted'),
+  ...look('after committing the deleted transaction'),
 ];

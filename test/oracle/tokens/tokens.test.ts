@@ -17,7 +17,7 @@ const ADMINISTRATOR_EXPIRES = new Map([
   ['bo: expire of bo in -7', '"DELEGATION_TOKEN_NOT_FOUND"'],
 ]);
 
-test('delegation tokens: answers are those of Kafka, to owners, renewers and strangers', () =>
+test('delegation token responses match Kafka\'s for owners, renewers and unrelated users', () =>
   simulate({ settings: lockedSettings('broker:9093', 'broker:9092') }, async (cluster) => {
     const server = peopleAt({
       open: (isLocked) => cluster.connect(isLocked ? 0 : 1),

@@ -8,7 +8,7 @@ import { AdoptError } from './adopt-error.ts';
 import { adopt } from './adopt.ts';
 import { DATA, optionsFor, run, imageOf, batchesOf } from '../testing/adoptions.ts';
 
-describe('an adoption that is interrupted', () => {
+describe('interrupted adoption', () => {
   const filled = async (seed: number): Promise<SimulatedDisk> => {
     const disk = new SimulatedDisk({ random: new SeededRandom(seed) });
     const kafka = new KafkaFolder(disk);
@@ -22,7 +22,7 @@ describe('an adoption that is interrupted', () => {
     return disk;
   };
 
-  it('leaves all topics or none, at whatever moment the power goes, and can be done again', async () => {
+  it('leaves all topics or none after a power failure at any point, and can be repeated', async () => {
     let none = 0;
     let all = 0;
     for (let seed = 0; seed < 120; seed++) {
@@ -52,10 +52,10 @@ describe('an adoption that is interrupted', () => {
       assert.deepEqual(await batchesOf(next, 'orders', 1), ['0-1'], `seed ${seed}`);
       assert.deepEqual(await batchesOf(next, 'other'), ['0-2'], `seed ${seed}`);
     }
-    assert.ok(none > 20 && all > 5, `the moments are spread: ${none} before, ${all} after`);
+    assert.ok(none > 20 && all > 5, `crash points should cover both outcomes: ${none} before the commit, ${all} after`);
   });
 
-  it('leaves the target as it was when a write fails', async () => {
+  it('leaves the target unchanged if a write fails', async () => {
     for (const operation of ['write', 'sync', 'metadata'] as const) {
       for (let after = 0; after < 40; after += 3) {
         const disk = await filled(1);
@@ -73,8 +73,8 @@ describe('an adoption that is interrupted', () => {
   });
 });
 
-describe('any bytes in the source', () => {
-  it('end in a clear refusal, or in an adoption that can be read; never in anything else', async () => {
+describe('random corruption of the source', () => {
+  it('causes either an AdoptError or a readable adoption', async () => {
     const random = new SeededRandom(7);
     for (let round = 0; round < 150; round++) {
       const disk = new SimulatedDisk();

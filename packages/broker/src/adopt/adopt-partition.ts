@@ -79,7 +79,7 @@ export async function adoptPartition(source: PartitionToAdopt, onto: AdoptOnto):
   if (unfinished !== undefined) {
     throw new AdoptError(
       'DAMAGED',
-      `${source.folder}/${unfinished}: Kafka died while it put a compacted segment in place. Start Kafka once, which finishes that, and stop it in order.`,
+      `${source.folder}/${unfinished}: Kafka crashed while installing a compacted segment. Start ` + 'Kafka once to finish that, then shut it down cleanly.',
     );
   }
   const bases = names
@@ -152,11 +152,11 @@ class PartitionWalk {
     const end = this.scan.nextOffset;
     if (clean && this.#source.recoveryPoint !== undefined && end < recoveryPoint) {
       throw this.#damaged(
-        `${folder} ends at offset ${end}, but Kafka noted ${recoveryPoint} when it stopped: a segment is missing`,
+        `${folder} ends at offset ${end}, but Kafka recorded ${recoveryPoint} at shutdown, so a ` + 'segment is missing',
       );
     }
     if ((startOffset ?? 0) > end) {
-      throw this.#damaged(`${folder} ends at offset ${end}, but begins at ${startOffset}, as Kafka noted`);
+      throw this.#damaged(`${folder} ends at offset ${end}, but Kafka recorded the start offset ${startOffset}`);
     }
   }
 
@@ -167,18 +167,18 @@ class PartitionWalk {
   async #cut(base: number, segment: AdoptedSegment, index: number): Promise<void> {
     const { clean, recoveryPoint, folder } = this.#source;
     const path = `${folder}/${offsetName(base)}.log`;
-    const what = `${path} is damaged at byte ${segment.size}: ${failureText(segment.problem!)}`;
+    const what = `${path} is corrupt at byte ${segment.size}: ${failureText(segment.problem!)}`;
     const end = this.scan.nextOffset;
-    if (clean) throw this.#damaged(`${what}, though Kafka had stopped in order`);
+    if (clean) throw this.#damaged(`${what}, although Kafka shut down cleanly`);
     if (end < (recoveryPoint ?? 0)) {
       throw this.#damaged(
-        `${what}; the log ends at offset ${end} there, and up to ${recoveryPoint} it had been durable`,
+        `${what}. This is at offset ${end}, below the recovery point ${recoveryPoint}`,
       );
     }
     const later = this.#bases.length - 1 - index;
     const more = later > 0 ? ` and ${later} later segments` : '';
     this.notices.push(
-      `${path}: cut at byte ${segment.size} of ${segment.fileSize}${more} (offset ${end}): ${failureText(segment.problem!)}. Kafka was killed; its own recovery does the same.`,
+      `${path}: truncated at byte ${segment.size} of ${segment.fileSize}${more} (offset ${end}): ` + `${failureText(segment.problem!)}. Kafka did not shut down cleanly, and its own recovery would ` + 'do the same.',
     );
   }
 
@@ -197,14 +197,14 @@ class PartitionWalk {
     const path = `${folder}/${offsetName(base)}.log`;
     if (base < end) {
       throw this.#damaged(
-        `${path} begins at offset ${base}, within the segment before it, which ends at ${end}`,
+        `${path} starts at offset ${base}, but the previous segment ends at ${end}`,
       );
     }
     if (base === end) return;
     if (!mayHaveGaps) {
       throw new AdoptError(
         'DAMAGED',
-        `A segment is missing: ${path} follows on offset ${end}, and the topic is not compacted. Restore the file, or adopt with --allow-gaps if the topic was compacted once.`,
+        `A segment is missing: ${path} follows offset ${end}, and the topic is not compacted. Restore ` + 'the file, or use --allow-gaps if the topic used to be compacted.',
       );
     }
     this.scan.gaps = true;
@@ -214,7 +214,7 @@ class PartitionWalk {
   #damaged(what: string): AdoptError {
     return new AdoptError(
       'DAMAGED',
-      `${what}. Nothing was adopted; restore the partition's folder from a copy or from another replica, or leave the topic out with --topic.`,
+      `${what}. Nothing was adopted. Restore the partition directory from a backup or another ` + 'replica, or select other topics with --topic.',
     );
   }
 
@@ -232,7 +232,7 @@ class PartitionWalk {
     }
     for (const [producerId, offset] of this.scan.transactions.open) {
       this.notices.push(
-        `${id.topic}-${id.partition}: the transaction of producer ${producerId} is open since offset ${offset}; read_committed consumers wait there until it ends.`,
+        `${id.topic}-${id.partition}: producer ${producerId} has an open transaction from offset ` + `${offset}. read_committed consumers stop there until it ends.`,
       );
     }
     return {
@@ -286,7 +286,7 @@ async function adoptSnapshots(
     const producers = content === undefined ? undefined : decodeProducerSnapshot(content);
     if (content === undefined || producers === undefined) {
       walk.notices.push(
-        `${source.folder}/${name} cannot be read; the producers' state is made again from the log.`,
+        `${source.folder}/${name} is unreadable. The producer state will be rebuilt from the log.`,
       );
       continue;
     }

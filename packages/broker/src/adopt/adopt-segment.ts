@@ -83,7 +83,7 @@ export async function adoptSegment(
     if (problem === 'old-magic') {
       throw new AdoptError(
         'UNSUPPORTED',
-        `${path} holds a batch of message format v0 or v1 at byte ${size}, which Kafka 4 and Moldau do not read. Copy the topic into a new one with a client of Kafka 3 (log.message.format.version 3.0), then adopt.`,
+        `${path} has a batch in message format v0 or v1 at byte ${size}, which Kafka 4 and Moldau ` + 'cannot read. Copy the topic to a new one with a Kafka 3 client (log.message.format.version ' + '3.0), then adopt that.',
       );
     }
     await copy?.sync();
@@ -112,7 +112,7 @@ async function link(disk: Disk, from: string, to: string): Promise<void> {
   } catch (error) {
     throw new AdoptError(
       'TARGET',
-      `${from} cannot be linked into the data folder (${(error as Error).message}). Links need both on one file system and the rights to them: adopt with --copy.`,
+      `Cannot hard-link ${from} into the data directory (${(error as Error).message}). Both must be ` + 'on the same file system, and you need permission to link. Use --copy instead.',
       { cause: error },
     );
   }
@@ -129,7 +129,7 @@ function checkOrder(scan: PartitionScan, offset: number, path: string, position:
   if (offset < scan.nextOffset) {
     throw new AdoptError(
       'DAMAGED',
-      `${path}: the batch at byte ${position} begins at offset ${offset}, but the one before ended at ${scan.nextOffset - 1}. The files are not of one log: restore the folder from a copy, or from another replica.`,
+      `${path}: the batch at byte ${position} starts at offset ${offset}, but the previous batch ` + `ended at ${scan.nextOffset - 1}. The files belong to different logs. Restore the directory ` + 'from a backup or another replica.',
     );
   }
   if (offset > scan.nextOffset) scan.gaps = true;

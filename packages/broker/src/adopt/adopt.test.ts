@@ -11,8 +11,8 @@ import { ProducerState } from '../partition/producer-state.ts';
 import { CLUSTER_ID, KAFKA, KafkaFolder, batchAt, topicIdOf } from '../testing/kafka-folder.ts';
 import { DATA, run, refused, imageOf, withLog, batchesOf, readAll } from '../testing/adoptions.ts';
 
-describe('adopting a Kafka folder', () => {
-  it('keeps offsets, ids, settings, start offsets and epochs, and goes on behind what is there', async () => {
+describe('adopt', () => {
+  it('preserves offsets, IDs, configs and epochs, and accepts further appends', async () => {
     const disk = new SimulatedDisk();
     const kafka = new KafkaFolder(disk);
     kafka.topic('orders', { partitions: 2, configs: { 'retention.ms': '-1', 'min.insync.replicas': '2' } });
@@ -29,7 +29,7 @@ describe('adopting a Kafka folder', () => {
     assert.deepEqual(report.topics, [
       { name: 'orders', partitions: 2, offsets: 6, bytes: report.topics[0]!.bytes },
     ]);
-    assert.match(report.notices.join('\n'), /min.insync.replicas=2 is left out/);
+    assert.match(report.notices.join('\n'), /min.insync.replicas=2 is skipped/);
 
     const image = await imageOf(disk);
     assert.equal(image.clusterId, CLUSTER_ID);
@@ -39,7 +39,7 @@ describe('adopting a Kafka folder', () => {
     assert.deepEqual(
       image.topics.get('orders')?.partitions.map((partition) => partition.leaderEpoch),
       [8, 5],
-      'above all that Kafka used',
+      'higher than any epoch that Kafka used',
     );
     await withLog(disk, 'orders', 0, async (log) => {
       assert.deepEqual([log.startOffset, log.endOffset, log.latestEpoch], [7, 13, 7]);
@@ -52,7 +52,7 @@ describe('adopting a Kafka folder', () => {
     assert.deepEqual(await batchesOf(disk, 'orders', 1), []);
   });
 
-  it('finds by time without the indexes of Kafka', async () => {
+  it('supports timestamp lookups without Kafka\'s indexes', async () => {
     const disk = new SimulatedDisk();
     const kafka = new KafkaFolder(disk);
     kafka.topic('orders');
@@ -66,7 +66,7 @@ describe('adopting a Kafka folder', () => {
     });
   });
 
-  it('finds aborted transactions again, also where Kafka lost the index', async () => {
+  it('rebuilds aborted transactions if Kafka\'s index is missing', async () => {
     const disk = new SimulatedDisk();
     const kafka = new KafkaFolder(disk);
     kafka.topic('orders');
@@ -95,8 +95,8 @@ describe('adopting a Kafka folder', () => {
     kafka.segment('orders-0', 5, [batchAt(5, 2), abort, batchAt(8, 1, { ...producer, producerId: 41 })], 9);
     await kafka.write();
     const report = await run(disk);
-    assert.match(report.notices.join('\n'), /the transaction of producer 41 is open since offset 8/);
-    assert.equal((await imageOf(disk)).nextProducerId, 1000, 'no producer gets an id that is in the log');
+    assert.match(report.notices.join('\n'), /producer 41 has an open transaction from offset 8/);
+    assert.equal((await imageOf(disk)).nextProducerId, 1000, 'new producer IDs must not collide with those in the log');
     await withLog(disk, 'orders', 0, async (log) => {
       assert.deepEqual(await log.abortedTransactions(0, 9), [
         { producerId: 40, firstOffset: 2, lastOffset: 7, lastStableOffset: 8 },
@@ -104,7 +104,7 @@ describe('adopting a Kafka folder', () => {
     });
   });
 
-  it('keeps logs that compaction has left gaps in, and refuses a missing segment elsewhere', async () => {
+  it('accepts offset gaps in compacted topics and rejects a missing segment in others', async () => {
     const disk = new SimulatedDisk();
     const kafka = new KafkaFolder(disk);
     kafka.topic('table', { configs: { 'cleanup.policy': 'compact' } });
@@ -115,13 +115,13 @@ describe('adopting a Kafka folder', () => {
     kafka.segment('orders-0', 0, [batchAt(0, 3)]);
     kafka.segment('orders-0', 10, [batchAt(10, 1)], 11);
     await kafka.write();
-    await refused(disk, 'DAMAGED', /orders-0\/0{18}10\.log follows on offset 3/);
+    await refused(disk, 'DAMAGED', /orders-0\/0{18}10\.log follows offset 3/);
     await run(disk, { allowGaps: true });
     assert.deepEqual(await batchesOf(disk, 'table'), ['3-3', '8-9', '25-25']);
     assert.deepEqual(await batchesOf(disk, 'orders'), ['0-2', '10-10']);
   });
 
-  it('cuts what Kafka was writing when it was killed, in the copy, and nothing that had been durable', async () => {
+  it('truncates a torn tail in the copy after an unclean shutdown', async () => {
     const torn = batchAt(10, 4).subarray(0, 70);
     for (const tail of [torn, new Uint8Array(300), Buffer.alloc(200, 0xab)]) {
       const disk = new SimulatedDisk();
@@ -131,12 +131,12 @@ describe('adopting a Kafka folder', () => {
       kafka.recoveryPoints.set('orders-0', 10);
       await kafka.write(false);
       const report = await run(disk);
-      assert.match(report.notices.join('\n'), /cut at byte \d+ of \d+ \(offset 10\)/);
+      assert.match(report.notices.join('\n'), /truncated at byte \d+ of \d+ \(offset 10\)/);
       assert.deepEqual(await batchesOf(disk, 'orders'), ['0-9']);
     }
   });
 
-  it('refuses damage: below the recovery point, and anywhere after an orderly stop', async () => {
+  it('rejects corruption below the recovery point, or anywhere after a clean shutdown', async () => {
     for (const clean of [true, false]) {
       const disk = new SimulatedDisk();
       const kafka = new KafkaFolder(disk);
@@ -145,17 +145,17 @@ describe('adopting a Kafka folder', () => {
       bad[70]! ^= 1;
       kafka.segment('orders-0', 0, [batchAt(0, 5), bad, batchAt(10, 1)], 11);
       await kafka.write(clean);
-      await refused(disk, 'DAMAGED', /orders-0\/0{20}\.log is damaged at byte \d+: the checksum/);
+      await refused(disk, 'DAMAGED', /orders-0\/0{20}\.log is corrupt at byte \d+: batch checksum/);
     }
     const disk = new SimulatedDisk();
     const kafka = new KafkaFolder(disk);
     kafka.topic('orders');
     kafka.segment('orders-0', 0, [batchAt(0, 5)], 9);
     await kafka.write();
-    await refused(disk, 'DAMAGED', /ends at offset 5, but Kafka noted 9/);
+    await refused(disk, 'DAMAGED', /ends at offset 5, but Kafka recorded 9/);
   });
 
-  it('refuses old message formats and remote storage by name', async () => {
+  it('rejects legacy message formats and remote storage', async () => {
     const disk = new SimulatedDisk();
     const kafka = new KafkaFolder(disk);
     kafka.topic('orders');
@@ -165,7 +165,7 @@ describe('adopting a Kafka folder', () => {
     old.writeUInt32BE(crc32(old.subarray(16)), 12);
     kafka.segment('orders-0', 0, [old], 1);
     await kafka.write();
-    await refused(disk, 'UNSUPPORTED', /orders-0\/0{20}\.log holds a batch of message format v0 or v1/);
+    await refused(disk, 'UNSUPPORTED', /orders-0\/0{20}\.log has a batch in message format v0 or v1/);
 
     const other = new SimulatedDisk();
     const remote = new KafkaFolder(other);
@@ -174,7 +174,7 @@ describe('adopting a Kafka folder', () => {
     await refused(other, 'UNSUPPORTED', /tiered has part of its records in remote storage/);
   });
 
-  it('leaves out what is no partition, or none any more', async () => {
+  it('skips deleted, future and stray partitions and temporary files', async () => {
     const disk = new SimulatedDisk();
     const kafka = new KafkaFolder(disk);
     kafka.topic('orders');
@@ -196,28 +196,28 @@ describe('adopting a Kafka folder', () => {
       ['orders'],
     );
     for (const wanted of [
-      /-delete is left out/,
-      /-future is left/,
-      /-stray is left/,
-      /gone-0 is left out/,
-      /share groups begin anew/,
+      /-delete is skipped/,
+      /-future is skipped/,
+      /-stray is skipped/,
+      /gone-0 is skipped/,
+      /share groups start without state/,
       /1 x ACL/,
     ])
       assert.match(notices, wanted);
     assert.deepEqual(await batchesOf(disk, 'orders'), ['0-4']);
   });
 
-  it('refuses a compaction that was not finished', async () => {
+  it('rejects an interrupted compaction', async () => {
     const disk = new SimulatedDisk();
     const kafka = new KafkaFolder(disk);
     kafka.topic('orders');
     kafka.segment('orders-0', 0, [batchAt(0, 5)], 5);
     kafka.file(`orders-0/${'0'.repeat(20)}.log.swap`, 'x');
     await kafka.write();
-    await refused(disk, 'DAMAGED', /\.swap: Kafka died/);
+    await refused(disk, 'DAMAGED', /\.swap: Kafka crashed/);
   });
 
-  it('takes partitions from several directories, and says what is in none of them', async () => {
+  it('combines partitions from several directories and reports missing ones', async () => {
     const disk = new SimulatedDisk();
     const one = new KafkaFolder(disk, '/kafka/one', 1);
     one.topic('orders', { partitions: 3, replicas: [2, 1] }, [0, 1]);
@@ -242,7 +242,7 @@ describe('adopting a Kafka folder', () => {
     assert.deepEqual(await batchesOf(other, 'orders', 2), []);
   });
 
-  it('reads a node that used ZooKeeper: topics by their folders', async () => {
+  it('derives the topics of a ZooKeeper-mode node from its directories', async () => {
     const disk = new SimulatedDisk();
     const kafka = new KafkaFolder(disk);
     kafka.file('meta.properties', `version=0\nbroker.id=3\ncluster.id=${CLUSTER_ID}\n`);
@@ -253,14 +253,14 @@ describe('adopting a Kafka folder', () => {
     kafka.cleanedTo.set('table-0', 0);
     await kafka.write();
     const report = await run(disk);
-    assert.match(report.notices.join('\n'), /settings of topics were in ZooKeeper/);
+    assert.match(report.notices.join('\n'), /Topic configs were stored in ZooKeeper/);
     const image = await imageOf(disk);
     assert.equal(image.topics.get('orders')?.partitions.length, 2);
     assert.equal(image.topicConfigs.get('table')?.get('cleanup.policy'), 'compact');
     assert.deepEqual(await batchesOf(disk, 'orders', 1), ['0-1']);
   });
 
-  it('links closed segments and copies the newest, which Kafka would write on in', async () => {
+  it('links sealed segments and copies the active segment', async () => {
     const disk = new SimulatedDisk();
     const kafka = new KafkaFolder(disk);
     kafka.topic('orders');
@@ -286,7 +286,7 @@ describe('adopting a Kafka folder', () => {
     assert.notEqual(await byteOf('00000000000000000005'), 0x77, 'a copy');
   });
 
-  it('only looks with dryRun', async () => {
+  it('writes nothing with dryRun', async () => {
     const disk = new SimulatedDisk();
     const kafka = new KafkaFolder(disk);
     kafka.topic('orders');
@@ -297,22 +297,22 @@ describe('adopting a Kafka folder', () => {
     assert.equal(await disk.exists(DATA), false);
   });
 
-  it('refuses a source that runs, or is none', async () => {
+  it('rejects a source directory that is locked by a running Kafka or is not a Kafka log directory', async () => {
     const disk = new SimulatedDisk();
     const kafka = new KafkaFolder(disk);
     kafka.topic('orders');
     kafka.file('.lock', '');
     await kafka.write();
     const lock = await disk.lock(`${KAFKA}/.lock`);
-    await refused(disk, 'RUNNING', /Kafka runs\. Stop it first/);
+    await refused(disk, 'RUNNING', /Kafka is running\. Stop it first/);
     await lock.release();
     await run(disk, { dryRun: true });
     await refused(disk, 'SOURCE', /has no meta\.properties/, { from: ['/kafka'] });
-    await refused(disk, 'SOURCE', /no such folder/, { from: ['/kafka/none'] });
-    await refused(disk, 'TARGET', /lie within each other/, { data: `${KAFKA}/moldau` });
+    await refused(disk, 'SOURCE', /no such directory/, { from: ['/kafka/none'] });
+    await refused(disk, 'TARGET', /overlap/, { data: `${KAFKA}/moldau` });
   });
 
-  it('refuses a target in use, or with a topic of that name, and leaves its topics alone', async () => {
+  it('rejects a target that is in use or has a conflicting topic, and keeps its topics', async () => {
     const disk = new SimulatedDisk();
     const kafka = new KafkaFolder(disk);
     kafka.topic('orders');
@@ -324,13 +324,13 @@ describe('adopting a Kafka folder', () => {
     await assert.rejects(run(disk), (error) => error instanceof DataFolderError && error.code === 'LOCKED');
     await folder.release();
     await run(disk, { topics: ['orders'] });
-    await assert.rejects(run(disk), /has a topic orders already/);
+    await assert.rejects(run(disk), /already has a topic orders/);
     await run(disk, { topics: ['oth*'] });
     assert.deepEqual(await batchesOf(disk, 'orders'), ['0-4']);
     assert.deepEqual(await batchesOf(disk, 'other'), ['0-1']);
   });
 
-  it('follows the controllers: a topic made anew, settings removed', async () => {
+  it('follows the metadata log for recreated topics and removed configs', async () => {
     const disk = new SimulatedDisk();
     const kafka = new KafkaFolder(disk);
     kafka.topic('orders', { configs: { 'retention.ms': '5', 'retention.bytes': '7' } });

@@ -100,13 +100,13 @@ export async function adopt(options: AdoptOptions): Promise<AdoptReport> {
 }
 
 function checkPlaces(from: readonly string[], data: string): void {
-  if (from.length === 0) throw new AdoptError('SOURCE', 'No log directory of Kafka was named.');
+  if (from.length === 0) throw new AdoptError('SOURCE', 'No Kafka log directory was given.');
   for (const [i, path] of from.entries()) {
-    if (from.indexOf(path) !== i) throw new AdoptError('SOURCE', `${path} was named twice.`);
+    if (from.indexOf(path) !== i) throw new AdoptError('SOURCE', `${path} was given twice.`);
     if (`${data}/`.startsWith(`${path}/`) || `${path}/`.startsWith(`${data}/`)) {
       throw new AdoptError(
         'TARGET',
-        `The data folder ${data} and the log directory ${path} lie within each other. Nothing may be written to Kafka's folder: name another with --data.`,
+        `The data directory ${data} and the log directory ${path} overlap. Kafka's directory must not ` + 'be modified, so choose another with --data.',
       );
     }
   }
@@ -127,7 +127,7 @@ async function newestMetadata(
   if (newest === undefined && kraft !== undefined) {
     throw new AdoptError(
       'SOURCE',
-      `None of the directories has the controllers' log (__cluster_metadata-0), which says what topics there are. Name the folder that ${kraft.path}'s node has in metadata.log.dir (or else all of its log.dirs) with a further --from.`,
+      'None of the directories contains the KRaft metadata log (__cluster_metadata-0), which lists ' + 'the topics. Add another --from with the metadata.log.dir (or else all log.dirs) of the node ' + `that owns ${kraft.path}.`,
     );
   }
   return newest;
@@ -223,25 +223,25 @@ class Adoption {
       const other = image.topics.has(name) ? name : collidingTopic(name, image.topics.keys());
       if (other !== undefined) {
         const hint = INTERNAL_TOPICS.has(name)
-          ? 'Its groups have offsets of their own there: adopt into an empty folder, or --without-groups.'
-          : 'Adopt into another folder, or leave the topic out with --topic.';
-        throw new AdoptError('TARGET', `The data folder ${data} has a topic ${other} already. ${hint}`);
+          ? 'It already stores group offsets. Adopt into an empty directory, or use --without-groups.'
+          : 'Adopt into another directory, or select other topics with --topic.';
+        throw new AdoptError('TARGET', `The data directory ${data} already has a topic ${other}. ${hint}`);
       }
       if (image.topicNamesById.has(id)) {
         throw new AdoptError(
           'TARGET',
-          `The topic ${name} has been adopted into ${data} before, and is called ${image.topicNamesById.get(id)} there.`,
+          `Topic ${name} was already adopted into ${data}, where it is named ${image.topicNamesById.get(id)}.`,
         );
       }
     }
     if (image.clusterId !== '' && image.clusterId !== this.#plan.clusterId) {
       this.#notices.push(
-        `The data folder keeps its cluster id ${image.clusterId}; that of Kafka was ${this.#plan.clusterId ?? '(none)'}.`,
+        `The data directory keeps its cluster ID ${image.clusterId}. Kafka's was ` + `${this.#plan.clusterId ?? '(none)'}.`,
       );
     }
     if (image.nextProducerId > 0) {
       this.#notices.push(
-        'The data folder has given out producer ids already, and Kafka may have given out the same: let the producers of the adopted topics start anew.',
+        'The data directory has already allocated producer IDs, which may overlap with Kafka\'s. ' + 'Restart the producers of the adopted topics.',
       );
     }
   }
@@ -252,10 +252,10 @@ class Adoption {
     const needed = (link ? 0 : this.#totalBytes) + SPACE_RESERVE_BYTES;
     const { free } = await disk.space(data);
     if (free < needed) {
-      const advice = link ? '' : ' or adopt with --link, if both are on one file system';
+      const advice = link ? '' : ', or use --link if both directories are on one file system';
       throw new AdoptError(
         'TARGET',
-        `The copies need ${needed} bytes, and ${free} are free where ${data} lies. Make room${advice}.`,
+        `The copies need ${needed} bytes, but only ${free} are free in ${data}. Free some space${advice}.`,
       );
     }
   }

@@ -64,7 +64,7 @@ export function planAdoption(
   if (clusterIds.size > 1) {
     throw new AdoptError(
       'SOURCE',
-      `The directories are of different clusters (${[...clusterIds].join(', ')}). Adopt them one after the other, into folders of their own.`,
+      `The directories belong to different clusters (${[...clusterIds].join(', ')}). Adopt each ` + 'cluster into its own data directory.',
     );
   }
   const planner = new Planner(dirs, metadata, choice);
@@ -117,7 +117,7 @@ class Planner {
     const { topics, withoutGroups } = this.#choice;
     if (name === SHARE_TOPIC) {
       this.notices.push(
-        `${SHARE_TOPIC} is left out: share groups begin anew, where share.auto.offset.reset says.`,
+        `${SHARE_TOPIC} is skipped: share groups start without state, at share.auto.offset.reset.`,
       );
       return false;
     }
@@ -144,14 +144,14 @@ class Planner {
     const nodes = new Set(missing.flatMap((index) => topic.partitions.get(index)?.replicas ?? []));
     const named = missing.slice(0, MAX_NAMED).join(', ') + (missing.length > MAX_NAMED ? ', ...' : '');
     const what = `${missing.length} of the ${count} partitions of ${topic.name} (${named}) are in none of the directories`;
-    const where = nodes.size > 0 ? `; they are on nodes ${[...nodes].sort((a, b) => a - b).join(', ')}` : '';
+    const where = nodes.size > 0 ? ` (they are on nodes ${[...nodes].sort((a, b) => a - b).join(', ')})` : '';
     if (this.#choice.allowMissing) {
-      this.notices.push(`${what}${where}: they begin empty.`);
+      this.notices.push(`${what}${where}. They start empty.`);
       return;
     }
     throw new AdoptError(
       'INCOMPLETE',
-      `${what}${where}. Stop those nodes too and name their log directories with further --from; or let what is missing begin empty with --allow-missing; or leave the topic out (--topic, --without-groups).`,
+      `${what}${where}. Stop those nodes and add their log directories with --from, use ` + '--allow-missing to start the partitions empty, or skip the topic with --topic or ' + '--without-groups.',
     );
   }
 
@@ -166,7 +166,7 @@ class Planner {
       if (other !== undefined) {
         throw new AdoptError(
           'SOURCE',
-          `${topic.name}-${index} lies in ${other.folder.path} and in ${each.folder.path}, both of node ${each.dir.nodeId}. Name each directory once; Kafka does not start on such folders either.`,
+          `${topic.name}-${index} is in both ${other.folder.path} and ${each.folder.path}, which belong ` + `to node ${each.dir.nodeId}. Give each directory only once. Kafka would not start on these ` + 'directories either.',
         );
       }
       byNode.set(each.dir.nodeId, each);
@@ -178,7 +178,7 @@ class Planner {
     if (chosen === undefined) {
       throw new AdoptError(
         'SOURCE',
-        `${topic.name}-${index} lies in ${found.map((each) => each.folder.path).join(', ')}, and it is not known which copy was in sync. Name the directory of one of these nodes only.`,
+        `${topic.name}-${index} is in ${found.map((each) => each.folder.path).join(', ')}, and it is ` + 'unknown which replica was in sync. Give the directory of only one of these nodes.',
       );
     }
     return chosen;
@@ -190,20 +190,20 @@ class Planner {
     if (configs.get('remote.storage.enable') === 'true') {
       throw new AdoptError(
         'UNSUPPORTED',
-        `${name} has part of its records in remote storage (remote.storage.enable), which Moldau does not read. Bring them back first, or leave the topic out with --topic.`,
+        `${name} has part of its records in remote storage (remote.storage.enable), which Moldau ` + 'cannot read. Move them back to local storage first, or select other topics with --topic.',
       );
     }
     for (const [key, value] of configs) {
       const [problem] = topicConfigProblems(new Map([[key, value]]), []);
       if (problem === undefined) continue;
       configs.delete(key);
-      this.notices.push(`${name}: its setting ${key}=${value} is left out (${problem}).`);
+      this.notices.push(`${name}: config ${key}=${value} is skipped (${problem}).`);
     }
     const inSync = Number(configs.get('min.insync.replicas') ?? 1);
     if (inSync > 1) {
       configs.delete('min.insync.replicas');
       this.notices.push(
-        `${name}: min.insync.replicas=${inSync} is left out: an adopted partition has one replica. Set it again once there are more brokers.`,
+        `${name}: min.insync.replicas=${inSync} is skipped, because an adopted partition has one ` + 'replica. Set it again once there are more brokers.',
       );
     }
     return configs;
@@ -240,10 +240,10 @@ class Planner {
     for (const { dir, folder } of [...this.#folders.values()].flat()) {
       const topic = known.get(folder.topic);
       if (topic === undefined) {
-        this.notices.push(`${folder.path} is left out: the cluster has no topic ${folder.topic} (any more).`);
+        this.notices.push(`${folder.path} is skipped: the cluster has no topic ${folder.topic}.`);
       } else if (topic.id !== '' && folder.topicId !== undefined && folder.topicId !== topic.id) {
         this.notices.push(
-          `${folder.path} is left out: it is of an earlier topic of that name (id ${folder.topicId}; node ${dir.nodeId}).`,
+          `${folder.path} is skipped: it belongs to an earlier topic of that name (ID ${folder.topicId}, ` + `node ${dir.nodeId}).`,
         );
       }
     }
@@ -253,7 +253,7 @@ class Planner {
     const metadata = this.#metadata;
     if (metadata === undefined) {
       this.notices.push(
-        'The settings of topics were in ZooKeeper and are not in these folders: set them again with kafka-configs, retention first. Topics that had been compacted stay compacted.',
+        'Topic configs were stored in ZooKeeper and cannot be adopted. Set them again with ' + 'kafka-configs, starting with retention. Compacted topics stay compacted.',
       );
       return;
     }
@@ -264,7 +264,7 @@ class Planner {
     if (changed.length > 0) {
       const settings = changed.map(([name, value]) => `${name}=${value}`).join(', ');
       this.notices.push(
-        `Dynamic settings of brokers are not adopted; set them again where wanted: ${settings}.`,
+        `Dynamic broker configs are not adopted. Set them again if needed: ${settings}.`,
       );
     }
     for (const [kind, count] of metadata.others) {
@@ -278,7 +278,7 @@ const WHAT_OTHERS_ARE: Readonly<Record<string, string>> = {
   ClientQuotaRecord: 'client quota',
   UserScramCredentialRecord: 'SCRAM credential',
   DelegationTokenRecord: 'delegation token',
-  ConfigRecord: 'setting of a group or of client metrics',
+  ConfigRecord: 'group or client metrics config',
 };
 
 function matches(pattern: string, name: string): boolean {

@@ -83,7 +83,7 @@ export async function readClusterMetadata(disk: Disk, folder: string): Promise<C
     if (Number(name.slice(0, 20)) > metadata.endOffset) {
       throw new AdoptError(
         'DAMAGED',
-        `The metadata log in ${folder} has a gap: ${name} follows on offset ${metadata.endOffset}. Name the log directory of another node with a whole copy.`,
+        `The metadata log in ${folder} has a gap: ${name} follows offset ${metadata.endOffset}. Use ` + 'the log directory of another node with a complete copy.',
       );
     }
     // The last segment may end with a torn write.
@@ -109,7 +109,7 @@ async function replayFile(
     if (end.problem !== undefined && whole) {
       throw new AdoptError(
         'DAMAGED',
-        `${path} is damaged at byte ${end.position}: ${failureText(end.problem)}. Name the log directory of another node of the cluster first: each has a copy.`,
+        `${path} is corrupt at byte ${end.position}: ${failureText(end.problem)}. Every node has a ` + 'copy, so list the log directory of another node first.',
       );
     }
   } finally {
@@ -134,7 +134,7 @@ function replayBatch(
     if (!known) throw error;
     throw new AdoptError(
       'DAMAGED',
-      `A record of the metadata log cannot be read (${where}, offset ${batchBaseOffset(bytes, at)} and following): ${error.message}.`,
+      `Cannot read a record of the metadata log (${where}, batch at offset ` + `${batchBaseOffset(bytes, at)}): ${error.message}.`,
       { cause: error },
     );
   }

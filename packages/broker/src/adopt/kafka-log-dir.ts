@@ -52,7 +52,7 @@ export interface KafkaLogDir {
 
 /** @throws DiskError, or AdoptError `SOURCE` or `DAMAGED` */
 export async function readKafkaLogDir(disk: Disk, path: string): Promise<KafkaLogDir> {
-  if (!(await disk.exists(path))) throw new AdoptError('SOURCE', `${path}: no such folder.`);
+  if (!(await disk.exists(path))) throw new AdoptError('SOURCE', `${path}: no such directory.`);
   const entries = await disk.list(path);
   const names = new Set(entries.map((entry) => entry.name));
   const meta = await readMetaProperties(disk, path, names);
@@ -62,7 +62,7 @@ export async function readKafkaLogDir(disk: Disk, path: string): Promise<KafkaLo
     if (kind !== 'directory') continue;
     const state = NOT_A_PARTITION.exec(name)?.[1];
     if (state !== undefined) {
-      notices.push(`${path}/${name} is left out: ${STATES[state]}.`);
+      notices.push(`${path}/${name} is skipped: ${STATES[state]}.`);
       continue;
     }
     const parsed = parseFolderName(name);
@@ -78,7 +78,7 @@ export async function readKafkaLogDir(disk: Disk, path: string): Promise<KafkaLo
     if (parsed === undefined)
       throw new AdoptError(
         'DAMAGED',
-        `${path}/${name} cannot be read as a list of offsets. Let Kafka start on the folder once and stop it in order: it writes the file anew.`,
+        `${path}/${name} is not a valid offset checkpoint. Start Kafka once and shut it down cleanly ` + 'to rewrite the file.',
       );
     return parsed;
   };
@@ -97,7 +97,7 @@ export async function readKafkaLogDir(disk: Disk, path: string): Promise<KafkaLo
 
 const STATES: Readonly<Record<string, string>> = {
   delete: 'its topic was deleted',
-  future: 'it was being moved to this folder and is incomplete; the partition itself is where it was',
+  future: 'it is an incomplete move to this directory, and the partition is still in its original directory',
   stray: 'Kafka found that it belongs to no topic of the node',
 };
 
@@ -115,7 +115,7 @@ export async function holdKafkaLogDir(disk: Disk, path: string): Promise<DiskLoc
     if (!(error instanceof DiskError) || error.code !== 'LOCKED') throw error;
     throw new AdoptError(
       'RUNNING',
-      `A process works on ${path} (it holds ${lock}): Kafka runs. Stop it first (kafka-server-stop.sh), then adopt.`,
+      `${path} is locked (${lock}), so Kafka is running. Stop it first (kafka-server-stop.sh).`,
       { cause: error },
     );
   }
@@ -129,8 +129,8 @@ async function readMetaProperties(
   const content = names.has('meta.properties') ? await readWhole(disk, `${path}/meta.properties`) : undefined;
   if (content === undefined) {
     const what = names.has('moldau.json')
-      ? 'it is a data folder of Moldau'
-      : 'it has no meta.properties; name the folder that the node has in log.dirs';
+      ? 'it is a Moldau data directory'
+      : 'it has no meta.properties. Use a directory from the node\'s log.dirs';
     throw new AdoptError('SOURCE', `${path} is not the log directory of a Kafka node: ${what}.`);
   }
   const { entries } = parseProperties(Buffer.from(content).toString('utf8'));
@@ -139,7 +139,7 @@ async function readMetaProperties(
   if (version !== '0' && version !== '1') {
     throw new AdoptError(
       'UNSUPPORTED',
-      `${path}/meta.properties says version ${version ?? '(none)'}; versions 0 (Kafka with ZooKeeper) and 1 (KRaft) are known.`,
+      `${path}/meta.properties has version ${version ?? '(none)'}. Only versions 0 (ZooKeeper) and 1 ` + '(KRaft) are supported.',
     );
   }
   const id = values.get('node.id') ?? values.get('broker.id') ?? '';
@@ -158,7 +158,7 @@ async function topicIdIn(disk: Disk, folder: string): Promise<string | undefined
   if (id === undefined)
     throw new AdoptError(
       'DAMAGED',
-      `${path} cannot be read: it should say "version: 0" and "topic_id: ...". Restore it from a copy, or from another partition of the topic.`,
+      `${path} is invalid: expected "version: 0" and "topic_id: ...". Restore it from a backup or ` + 'from another partition of the topic.',
     );
   return id;
 }

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { parseEpochsFile, parseOffsetsFile } from './kafka-text-files.ts';
 
-test('offsets of partitions', () => {
+test('parses an offset checkpoint and rejects malformed ones', () => {
   const parse = (text: string): object | undefined => {
     const parsed = parseOffsetsFile(Buffer.from(text));
     return parsed === undefined ? undefined : Object.fromEntries(parsed);
@@ -21,7 +21,7 @@ test('offsets of partitions', () => {
   for (const text of broken) assert.equal(parse(text), undefined, JSON.stringify(text));
 });
 
-test('epochs, which grow', () => {
+test('parses leader epochs and rejects decreasing entries', () => {
   const parse = (text: string): object | undefined => parseEpochsFile(Buffer.from(text));
   assert.deepEqual(parse('0\n2\n3 0\n7 20\n'), [
     { epoch: 3, startOffset: 0 },
@@ -31,7 +31,7 @@ test('epochs, which grow', () => {
     assert.equal(parse(text), undefined, JSON.stringify(text));
 });
 
-test('any bytes', () => {
+test('does not throw on arbitrary bytes', () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 80 }), (bytes) => {
       parseOffsetsFile(bytes);

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { coordinatorPartition, javaHashCode } from './coordinator-partition.ts';
 
-void test("hash codes are Java's", () => {
+void test('javaHashCode matches Java\'s String.hashCode', () => {
   // Expected values come from OpenJDK.
   assert.equal(javaHashCode(''), 0);
   assert.equal(javaHashCode('a'), 97);
@@ -11,7 +11,7 @@ void test("hash codes are Java's", () => {
   assert.equal(javaHashCode('그룹'), 1_427_969);
 });
 
-void test('every group has a partition, even one whose hash code has no positive counterpart', () => {
+void test('maps every group to a partition, including a hash code of Integer.MIN_VALUE', () => {
   assert.equal(coordinatorPartition('polygenelubricants', 50), 0);
   assert.equal(coordinatorPartition('hello', 50), 22);
   assert.equal(coordinatorPartition('', 50), 0);

@@ -135,11 +135,11 @@ function start(log = new MemoryCoordinatorLog(), loadPatienceMs = 0) {
   return { shard, log, clock, errors, watch, put, read, wait, wake, seen };
 }
 
-void test('decisions see the newest state; answers, of reads too, wait until what they saw is durable', async () => {
+void test('decides on the latest state and holds all responses, including reads, until that state is durable', async () => {
   const { shard, log, put, read, seen } = start();
   await shard.load();
   read('before', 1);
-  assert.deepEqual(await seen(), ['before: undefined'], 'nothing is open: answered at once');
+  assert.deepEqual(await seen(), ['before: undefined'], 'responds immediately when no append is pending');
   put('first', 1, 10);
   put('second', 1, 20);
   read('read', 1);
@@ -150,7 +150,7 @@ void test('decisions see the newest state; answers, of reads too, wait until wha
   assert.deepEqual(await seen(), ['second: 10', 'read: 20']);
 });
 
-void test('a discarded append takes back all that was decided since, and whoever came since is told', async () => {
+void test('a discarded append rolls back all later decisions and fails all later requests', async () => {
   const { shard, log, put, read, wait, wake, seen } = start();
   await shard.load();
   put('durable', 1, 10);
@@ -162,13 +162,13 @@ void test('a discarded append takes back all that was decided since, and whoever
   log.discard();
   assert.deepEqual(await seen(), ['lost: UNAVAILABLE', 'waking: UNAVAILABLE']);
   read('read', 1);
-  assert.deepEqual(await seen(), ['read: 10'], 'the state is the durable one');
+  assert.deepEqual(await seen(), ['read: 10'], 'only durable state remains');
   wake('again');
   log.settle();
-  assert.deepEqual(await seen(), ['waiting: woken', 'again: 1'], 'whoever waited before goes on waiting');
+  assert.deepEqual(await seen(), ['waiting: woken', 'again: 1'], 'an earlier pending request keeps waiting');
 });
 
-void test('appends that are durable already survive the discard of later ones', async () => {
+void test('durable appends survive when later ones are discarded', async () => {
   const { shard, log, put, read, seen } = start();
   await shard.load();
   put('kept', 1, 10);
@@ -180,7 +180,7 @@ void test('appends that are durable already survive the discard of later ones', 
   assert.deepEqual(await seen(), ['read: 10']);
 });
 
-void test('a log that takes nothing leaves everything as it was', async () => {
+void test('a rejected append leaves the state unchanged', async () => {
   const { shard, log, put, read, seen } = start();
   await shard.load();
   log.refusal = new Error('full');
@@ -190,7 +190,7 @@ void test('a log that takes nothing leaves everything as it was', async () => {
   assert.deepEqual(await seen(), ['refused: UNAVAILABLE', 'read: undefined']);
 });
 
-void test('loading, failed and unloaded shards refuse', async () => {
+void test('rejects requests while loading, after a failed load and after close', async () => {
   const { shard, read, seen, wait } = start();
   read('early', 1);
   await shard.load();
@@ -207,7 +207,7 @@ void test('loading, failed and unloaded shards refuse', async () => {
   assert.deepEqual(await failed.seen(), ['read: NOT_COORDINATOR']);
 });
 
-void test('whoever asks while the state is read is answered from it once it is there, unless that takes long', async () => {
+void test('holds requests during loading and rejects them only if loading exceeds loadWaitMs', async () => {
   const log = new MemoryCoordinatorLog();
   let read = (): void => {};
   log.load = () => new Promise((resolve) => (read = resolve));
@@ -239,7 +239,7 @@ void test('whoever asks while the state is read is answered from it once it is t
   assert.deepEqual(await closed.seen(), ['early: NOT_COORDINATOR']);
 });
 
-void test('a restart finds the state of the durable records', async () => {
+void test('a restart loads only the durable records', async () => {
   const { shard, log, put } = start();
   await shard.load();
   put('durable', 1, 10);
@@ -252,7 +252,7 @@ void test('a restart finds the state of the durable records', async () => {
   assert.deepEqual(await next.seen(), ['read: 10']);
 });
 
-void test('atomic records that do not fit into a batch are refused; splittable ones become several batches', async () => {
+void test('rejects atomic records that exceed the batch size and splits splittable ones', async () => {
   const { shard, log, watch, seen } = start();
   await shard.load();
   log.maxBatchBytes = 61 + 3 * 34;
@@ -274,7 +274,7 @@ void test('atomic records that do not fit into a batch are refused; splittable o
   assert.deepEqual(await seen(), ['split: ok']);
 });
 
-void test('no more requests wait than allowed', async () => {
+void test('rejects requests beyond maxPendingRequests', async () => {
   const { shard, wait, seen } = start();
   await shard.load();
   for (const name of ['1', '2', '3', '4']) wait(name);
@@ -282,7 +282,7 @@ void test('no more requests wait than allowed', async () => {
   assert.equal(shard.pendingRequests, 3);
 });
 
-void test('what time decides is stored; when it cannot be, it is tried again later', async () => {
+void test('writes the records of an expired deadline and retries after a failed append', async () => {
   const { shard, log, clock, errors } = start();
   await shard.load();
   void shard.request((_state, context) => ({
@@ -300,7 +300,7 @@ void test('what time decides is stored; when it cannot be, it is tried again lat
   assert.deepEqual(log.records, [record(9, 9)]);
 });
 
-void test('a defect in a decision reaches its request and changes nothing', async () => {
+void test('an exception in a decision rejects its request and leaves the state unchanged', async () => {
   const { shard, watch, seen, read } = start();
   await shard.load();
   watch(

@@ -118,9 +118,9 @@ export interface CoordinatorShardOptions {
 export type ShardStatus = 'loading' | 'active' | 'failed' | 'unloaded';
 
 const REFUSALS: Record<Exclude<ShardStatus, 'active'>, ConstructorParameters<typeof CoordinatorError>> = {
-  loading: ['LOADING', 'the coordinator is reading its state'],
-  failed: ['NOT_COORDINATOR', "the coordinator's state could not be read"],
-  unloaded: ['NOT_COORDINATOR', 'this broker coordinates the partition no longer'],
+  loading: ['LOADING', 'the coordinator is loading its state'],
+  failed: ['NOT_COORDINATOR', 'the coordinator failed to load its state'],
+  unloaded: ['NOT_COORDINATOR', 'this broker is no longer the coordinator for the partition'],
 };
 
 interface Waiter {
@@ -183,7 +183,7 @@ export class CoordinatorShard<Change, State extends CoordinatorState<Change>> {
    * If loading fails, the status becomes `failed`.
    */
   async load(): Promise<void> {
-    assert(this.#status === 'loading', 'a shard loads once');
+    assert(this.#status === 'loading', 'a shard can be loaded only once');
     const { clock, loadPatienceMs = 0 } = this.#options;
     this.#early.begin(clock, loadPatienceMs);
     try {
@@ -257,7 +257,7 @@ export class CoordinatorShard<Change, State extends CoordinatorState<Change>> {
     if (this.#status !== 'active') return new CoordinatorError(...REFUSALS[this.#status]);
     const { size } = this.#waiting;
     if (size < this.#options.maxPendingRequests) return undefined;
-    return new CoordinatorError('UNAVAILABLE', `${size} requests wait for the coordinator already`);
+    return new CoordinatorError('UNAVAILABLE', `the coordinator already has ${size} pending requests`);
   }
 
   #context(reply: ReplyId): DecisionContext {
@@ -315,7 +315,7 @@ export class CoordinatorShard<Change, State extends CoordinatorState<Change>> {
 
   #appendMarker(marker: TransactionMarker, cause: ReplyId): void {
     const { log, clock } = this.#options;
-    assert(this.#state.applyMarker !== undefined, 'a state whose records may be part of transactions');
+    assert(this.#state.applyMarker !== undefined, 'the state does not support transaction markers');
     this.#append(cause, (settled) => log.appendMarker(marker, clock.now(), settled));
     this.#state.applyMarker(marker.producerId, marker.committed);
   }
@@ -334,7 +334,7 @@ export class CoordinatorShard<Change, State extends CoordinatorState<Change>> {
     } catch (error) {
       throw new CoordinatorError(
         'UNAVAILABLE',
-        `the coordinator's log takes no records: ${(error as Error).message}`,
+        `failed to append to the coordinator log: ${(error as Error).message}`,
         { cause: error },
       );
     }
@@ -350,7 +350,7 @@ export class CoordinatorShard<Change, State extends CoordinatorState<Change>> {
       this.#rollBack(append, index, error);
       return;
     }
-    assert(index === 0, 'appends settle in the order in which they were made');
+    assert(index === 0, 'appends must complete in order');
     this.#open.shift();
     this.#undo.forgetBefore(this.#open[0]?.position ?? this.#undo.position);
     this.#send(append.replies);
@@ -373,7 +373,7 @@ export class CoordinatorShard<Change, State extends CoordinatorState<Change>> {
     this.#arm();
     const failure = new CoordinatorError(
       'UNAVAILABLE',
-      `the records could not be made durable: ${cause.message}`,
+      `failed to persist the coordinator records: ${cause.message}`,
       { cause },
     );
     const dependents = [...this.#waiting].filter(([id]) => id >= append.firstDependent);
@@ -386,7 +386,7 @@ export class CoordinatorShard<Change, State extends CoordinatorState<Change>> {
   #send(replies: readonly Reply[]): void {
     for (const { to, answer } of replies) {
       const waiter = this.#waiting.get(to);
-      assert(waiter !== undefined, 'a request is answered once');
+      assert(waiter !== undefined, 'a request must receive exactly one reply');
       this.#waiting.delete(to);
       waiter.resolve(answer);
     }

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { DeadlineQueue } from './deadline-queue.ts';
 
-void test('the earliest deadline is that of a plain map, whatever was set, moved and deleted', () => {
+void test('earliest() matches a plain map for any sequence of sets and deletes', () => {
   const step = fc.record({
     key: fc.integer({ min: 0, max: 20 }),
     atMs: fc.option(fc.nat({ max: 100 }), { nil: undefined }),

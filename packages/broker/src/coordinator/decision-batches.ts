@@ -17,10 +17,10 @@ export function batchesOf(
   const tooLarge = (): CoordinatorError =>
     new CoordinatorError(
       'TOO_LARGE',
-      `${records.length} records of ${size} bytes do not fit into a batch of ${maxBatchBytes} bytes`,
+      `${records.length} records totaling ${size} bytes exceed the maximum batch size of ${maxBatchBytes} bytes`,
     );
   if (splittable !== true) throw tooLarge();
-  assert(effects.length === 0, 'it is not known of which of the records they are the effects');
+  assert(effects.length === 0, 'a splittable decision must put its effects in parts');
   const batches: CoordinatorRecord[][] = [];
   let room = 0;
   for (const record of records) {

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
 import { EarliestTimer } from './earliest-timer.ts';
 
-test('the earliest deadline counts; a later one waits until it is set again', () => {
+test('fires at the earliest deadline and ignores later ones until it is set again', () => {
   const clock = new SimulatedClock();
   const start = clock.monotonic();
   const came: number[] = [];
@@ -16,10 +16,10 @@ test('the earliest deadline counts; a later one waits until it is set again', ()
   assert.deepEqual(came, [20]);
   timer.setTo(start + 90);
   clock.advance(0);
-  assert.deepEqual(came, [20, 100], 'a deadline that has passed is due at once');
+  assert.deepEqual(came, [20, 100], 'a deadline in the past fires immediately');
 });
 
-test('a cancelled timer does not come, and may be set later than before', () => {
+test('a cancelled timer does not fire and can be set to a later time', () => {
   const clock = new SimulatedClock();
   const start = clock.monotonic();
   let came = 0;

@@ -37,7 +37,7 @@ export class MemoryCoordinatorLog implements CoordinatorLog {
     settled: (error?: Error) => void,
     producer?: TransactionalProducer,
   ): number {
-    assert(records.length > 0, 'an empty batch is not appended');
+    assert(records.length > 0, 'cannot append an empty batch');
     return this.#append(
       records.map((record) => ({ record, timestampMs, producer })),
       settled,

@@ -48,7 +48,7 @@ export class OpeningCoordinatorLog implements CoordinatorLog {
   }
 
   get #loaded(): CoordinatorLog {
-    assert(this.#log !== undefined, 'a coordinator writes behind what it has read');
+    assert(this.#log !== undefined, 'the coordinator log must be loaded before it is used');
     return this.#log;
   }
 }

@@ -41,7 +41,7 @@ const marker = {
   transactionVersion: 2,
 };
 
-test('a new leader loads what the one before has appended, though it was not durable yet', async () => {
+test('a new leader loads the previous leader\'s appends that were not yet durable', async () => {
   const { world, partition } = await open();
   const before = new PartitionCoordinatorLog(partition, 0, world.scheduler.clock);
   const settled: string[] = [];
@@ -55,7 +55,7 @@ test('a new leader loads what the one before has appended, though it was not dur
   assert.deepEqual(settled, ['a, b', 'commit']);
 });
 
-test('and nothing of what is discarded while it waits', async () => {
+test('a new leader does not load appends that are discarded while it waits for them', async () => {
   const { world, partition } = await open();
   const before = new PartitionCoordinatorLog(partition, 0, world.scheduler.clock);
   before.append([record('a')], 0, () => {});
@@ -68,7 +68,7 @@ test('and nothing of what is discarded while it waits', async () => {
   );
 });
 
-test('waits for a database that is away, and gives up on what stays as it is', async () => {
+test('loading retries during a storage outage and fails on a permanent error', async () => {
   const { world, partition } = await open();
   const log = new PartitionCoordinatorLog(partition, 0, world.scheduler.clock);
   log.append([record('a')], 0, () => {});

@@ -77,7 +77,7 @@ export class PartitionCoordinatorLog implements CoordinatorLog {
       };
       const slice = await this.#read(offset, limits);
       if (slice.buffers.length === 0)
-        throw new Error(`nothing can be read at offset ${offset}, below ${partition.highWatermark}`);
+        throw new Error(`read at offset ${offset} returned no data, although the high watermark is ${partition.highWatermark}`);
       for (const buffer of slice.buffers) offset = visitBatches(buffer, offset, visitor);
     }
   }

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { UndoLog, UndoMap } from './undo-log.ts';
 
-void test('a roll back restores exactly what was there at the position', () => {
+void test('a rollback restores the exact contents at the given position', () => {
   const change = fc.record({
     key: fc.integer({ min: 0, max: 5 }),
     value: fc.option(fc.nat(), { nil: undefined }),
@@ -30,7 +30,7 @@ void test('a roll back restores exactly what was there at the position', () => {
   );
 });
 
-void test('what was forgotten takes no memory and cannot be undone', () => {
+void test('truncated changes are released and cannot be undone', () => {
   const log = new UndoLog();
   const map = new UndoMap<string, number>(log);
   map.set('a', 1);
@@ -38,12 +38,12 @@ void test('what was forgotten takes no memory and cannot be undone', () => {
   map.set('a', 3);
   log.forgetBefore(2);
   assert.equal(log.size, 1);
-  assert.throws(() => log.rollBackTo(1), /forgotten/);
+  assert.throws(() => log.rollBackTo(1), /truncated/);
   log.rollBackTo(2);
   assert.equal(map.get('a'), 2);
 });
 
-void test('a map with undefined as a value is restored to having it', () => {
+void test('a rollback restores an entry whose value is undefined', () => {
   const log = new UndoLog();
   const map = new UndoMap<string, undefined>(log);
   map.set('a', undefined);

@@ -50,7 +50,7 @@ export class UndoLog {
   rollBackTo(position: number): void {
     assert(
       position >= this.#firstKept && position <= this.position,
-      'a change that was forgotten cannot be undone',
+      'cannot roll back to a truncated or future position',
     );
     while (this.position > position) {
       const change = this.#changes.pop();
@@ -61,7 +61,7 @@ export class UndoLog {
 
   /** Drops the changes before `position`. They can no longer be undone. */
   forgetBefore(position: number): void {
-    assert(position <= this.position, 'cannot forget what has not happened');
+    assert(position <= this.position, 'cannot truncate beyond the current position');
     if (position <= this.#firstKept) return;
     this.#changes = position === this.position ? [] : this.#changes.slice(position - this.#firstKept);
     this.#firstKept = position;

@@ -15,7 +15,7 @@ class FakeConnection implements Connection {
   }
 }
 
-describe('the connections to the database', () => {
+describe('ConnectionPool', () => {
   let clock: SimulatedClock;
   let made: FakeConnection[];
   let refuses: boolean;
@@ -43,7 +43,7 @@ describe('the connections to the database', () => {
   };
   const settle = (): Promise<void> => new Promise((resolve) => void setImmediate(resolve));
 
-  it('are as many as are needed at once, up to a limit, and are taken in turn', async () => {
+  it('opens connections on demand up to the limit and serves waiters in order', async () => {
     const [a, b, c, d] = [use(), use(), use(), use()];
     await settle();
     assert.equal(made.length, 2);
@@ -57,7 +57,7 @@ describe('the connections to the database', () => {
     assert.equal(made.length, 2);
   });
 
-  it('are given up when they have not been needed for a minute', async () => {
+  it('closes a connection that has been idle for a minute', async () => {
     const both = [use(), use()];
     await settle();
     for (const { end } of both) end();
@@ -73,7 +73,7 @@ describe('the connections to the database', () => {
     assert.equal(made.length, 3);
   });
 
-  it('are waited for so long and no longer', async () => {
+  it('times out waiting for a connection', async () => {
     const busy = [use(), use()];
     const waiting = use();
     await settle();
@@ -82,7 +82,7 @@ describe('the connections to the database', () => {
     for (const { end } of busy) end();
   });
 
-  it('are all made anew when one breaks, and whoever waited gets his', async () => {
+  it('closes idle connections when one fails, and reconnects on demand', async () => {
     const [a, b, c] = [use(), use(), use()];
     await settle();
     b.end();
@@ -108,7 +108,7 @@ describe('the connections to the database', () => {
     assert.equal(made.length, 4);
   });
 
-  it('are closed with the pool, each when it is given back', async () => {
+  it('closes each connection on release after the pool is closed', async () => {
     const [a, b, waiting] = [use(), use(), use()];
     await settle();
     pool.close();

@@ -71,7 +71,7 @@ export class ConnectionPool {
   /** Opens a connection in a slot that the caller holds. */
   async #make(): Promise<Connection> {
     try {
-      if (this.#closed) throw new DatabaseError('UNAVAILABLE', 'The database was closed.');
+      if (this.#closed) throw new DatabaseError('UNAVAILABLE', 'The connection pool is closed.');
       return await this.#connect(false);
     } catch (error) {
       this.#pass(undefined);
@@ -118,7 +118,7 @@ export class ConnectionPool {
       };
       const timer = this.#clock.setTimer(this.#settings.waitMs, () => {
         this.#waiting.delete(given);
-        reject(new DatabaseError('UNAVAILABLE', 'All connections to the database were busy for too long.'));
+        reject(new DatabaseError('UNAVAILABLE', 'Timed out waiting for a free database connection.'));
       });
       this.#waiting.add(given);
     });

@@ -28,8 +28,8 @@ const step = (version: number, needs: number, sql = `create table t${version} (x
 const versions = (database: Database): Promise<readonly object[]> =>
   database.query({ name: '', text: 'select version from migrations order by version' });
 
-describe('the tables of the cluster', { skip: real.missing }, () => {
-  it('are made once by processes that start together', async () => {
+describe('schema migrations', { skip: real.missing }, () => {
+  it('run once when processes start concurrently', async () => {
     const databases = await Promise.all(Array.from({ length: 5 }, () => open('together')));
     await Promise.all(databases.map((database) => migrate(database)));
     const [database] = databases as [Database];
@@ -39,7 +39,7 @@ describe('the tables of the cluster', { skip: real.missing }, () => {
     );
   });
 
-  it('serve an older program as long as no step needs a newer one', async () => {
+  it('allow an older version unless a migration requires a newer one', async () => {
     const database = await open('versions');
     await migrate(database, [step(1, 1)]);
     await migrate(database, [step(1, 1), step(2, 1)]);
@@ -51,12 +51,12 @@ describe('the tables of the cluster', { skip: real.missing }, () => {
     await migrate(database, [step(1, 1), step(2, 1), step(3, 2)]);
     await assert.rejects(
       migrate(database, [step(1, 1)]),
-      /have version 3, .*knows version 2; this one knows 1/,
+      /has version 3 .*supports version 2, but this one supports only 1/,
     );
     assert.equal((await versions(database)).length, 3);
   });
 
-  it('do not change under an older program at work in a way that it cannot live with', async () => {
+  it('are not applied while an incompatible older process is running', async () => {
     const database = await open('upgrade');
     const newer = [...MIGRATIONS, step(MIGRATIONS.length + 1, MIGRATIONS.length + 1)];
     await migrate(database);
@@ -73,7 +73,7 @@ describe('the tables of the cluster', { skip: real.missing }, () => {
     await migrate(database, newer);
   });
 
-  it('lock older programs out only after the last of them has left', async () => {
+  it('lock out older versions only after the last one has left', async () => {
     const database = await open('rolling');
     const steps = [...MIGRATIONS, step(MIGRATIONS.length + 1, MIGRATIONS.at(-1)!.needs)];
     await migrate(database, steps);
@@ -87,7 +87,7 @@ describe('the tables of the cluster', { skip: real.missing }, () => {
     await assert.rejects(migrate(database), { code: 'REFUSED' });
   });
 
-  it('stay as they were when a step fails', async () => {
+  it('roll back if a step fails', async () => {
     const database = await open('failing');
     await migrate(database, [step(1, 1)]);
     const broken = [step(1, 1), step(2, 1), step(3, 1, 'create table t4 (x int); create table t1 (x int)')];
@@ -97,7 +97,7 @@ describe('the tables of the cluster', { skip: real.missing }, () => {
   });
 });
 
-it('the steps count without a gap, and need no more than they make and no less than before', () => {
+it('migration versions are contiguous, and `needs` never decreases or exceeds the version', () => {
   for (const [index, { version, needs }] of MIGRATIONS.entries()) {
     assert.equal(version, index + 1);
     assert.ok(needs <= version && needs >= (MIGRATIONS[index - 1]?.needs ?? 1));

@@ -86,7 +86,7 @@ async function refuseWithOlder(queries: Queries, { version, needs }: Migration):
   if (typeof older?.hosts !== 'string') return;
   throw new DatabaseError(
     'REFUSED',
-    `Version ${version} of the cluster's tables is not for the older version of Moldau that runs on ${older.hosts}. Nothing was changed. Upgrade those processes to the version in between first, or stop them.`,
+    `Schema version ${version} is incompatible with the older version of Moldau that runs on ` + `${older.hosts}. Nothing was changed. Upgrade those processes to the intermediate version ` + 'first, or stop them.',
   );
 }
 
@@ -98,6 +98,6 @@ async function make(queries: Queries, { version, name, needs, sql }: Migration):
 function tooNew(database: Database, known: number, made?: { version: number; needs: number }): DatabaseError {
   return new DatabaseError(
     'REFUSED',
-    `The cluster's tables at PostgreSQL ${database.name} have version ${made?.version}, which takes a program that knows version ${made?.needs}; this one knows ${known}. Nothing was changed. Start the version of Moldau that the cluster's other processes have.`,
+    `The schema in PostgreSQL ${database.name} has version ${made?.version} and requires a Moldau ` + `that supports version ${made?.needs}, but this one supports only ${known}. Nothing was ` + 'changed. Run the same version of Moldau as the other brokers.',
   );
 }

@@ -18,8 +18,8 @@ async function addresses(
   }
 }
 
-describe('the address of PostgreSQL', () => {
-  it('names one or more servers', async () => {
+describe('PostgreSQL URL', () => {
+  it('may list several hosts', async () => {
     const all = await addresses('postgres://me:p%40ss@a:1,b,[::1]:3/data?application_name=x');
     assert.deepEqual(
       all.map(({ name, config: { user, password, application_name } }) => [
@@ -36,13 +36,13 @@ describe('the address of PostgreSQL', () => {
     );
   });
 
-  it('is completed from the variables', async () => {
+  it('is completed from environment variables', async () => {
     const variables = { PGHOST: 'db', PGPORT: '7', PGUSER: 'me', PGDATABASE: 'data', PGPASSWORD: 'secret' };
     const [found] = await addresses('postgres://', variables);
     assert.deepEqual([found?.name, found?.config.password], ['db:7/data', '']);
   });
 
-  it('asks for a certificate that is checked, whichever way it asks for encryption', async () => {
+  it('verifies the certificate in every TLS mode', async () => {
     for (const mode of ['prefer', 'require', 'verify-ca', 'verify-full']) {
       const [found] = await addresses(`postgres://me@db/data?sslmode=${mode}`);
       assert.deepEqual(Object.keys(found?.config.ssl ?? { none: true }), []);
@@ -51,7 +51,7 @@ describe('the address of PostgreSQL', () => {
     assert.equal(none?.config.ssl, undefined);
   });
 
-  it('is refused without a word of what was in it', async () => {
+  it('is rejected without revealing its content', async () => {
     for (const url of [
       'me:secret@db',
       'http://me:secret@db/',
@@ -60,13 +60,13 @@ describe('the address of PostgreSQL', () => {
       'postgres://me:12/secret@db',
     ]) {
       await assert.rejects(addresses(url), (error: Error) => {
-        assert.match(error.message, /^The address of PostgreSQL cannot be read/);
+        assert.match(error.message, /^The PostgreSQL URL is invalid/);
         return !`${error.stack} ${JSON.stringify(error)}`.includes('secret') && error.cause === undefined;
       });
     }
     await assert.rejects(
       addresses('postgres://me:secret@db/?sslrootcert=/none'),
-      /^DatabaseError: The file \/none, /,
+      /^DatabaseError: Cannot read the file \/none, /,
     );
   });
 });

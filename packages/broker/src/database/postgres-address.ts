@@ -48,7 +48,7 @@ async function configOf(url: string): Promise<ClientConfig> {
     // Do not attach the error as a cause, because it may contain the URL.
     const { path } = error as { path?: unknown };
     if (typeof path !== 'string') throw notAnAddress();
-    throw new DatabaseError('REFUSED', `The file ${path}, which PostgreSQL's address names, cannot be read.`);
+    throw new DatabaseError('REFUSED', `Cannot read the file ${path}, which the PostgreSQL URL refers to.`);
   }
 }
 
@@ -61,13 +61,13 @@ async function fromPasswordFile(connection?: object): Promise<string> {
   if (password !== undefined) return password;
   throw new DatabaseError(
     'REFUSED',
-    'PostgreSQL wants a password, and there is none: not in its address, nor in PGPASSWORD or the password file.',
+    'PostgreSQL requires a password. Put it in the URL, in PGPASSWORD or in the password file.',
   );
 }
 
 function notAnAddress(): DatabaseError {
   return new DatabaseError(
     'REFUSED',
-    'The address of PostgreSQL cannot be read. It should be like postgres://user@host:5432/database, with special characters in the user and password percent-encoded.',
+    'The PostgreSQL URL is invalid. Use the form postgres://user@host:5432/database, and ' + 'percent-encode special characters in the user and password.',
   );
 }

@@ -98,7 +98,7 @@ async function connectTo(
     if (session?.standby === true) {
       throw new DatabaseError(
         'UNAVAILABLE',
-        `PostgreSQL ${name} is a standby, which takes no changes. Name the primary in the address, or all servers: a:5432,b:5432.`,
+        `PostgreSQL ${name} is a read-only standby. Put the primary in the URL, or list all servers: ` + 'a:5432,b:5432.',
       );
     }
     return connection;
@@ -156,7 +156,7 @@ class PostgresConnection implements Connection {
   async commit(): Promise<void> {
     const { command } = await this.#run(COMMIT, []);
     if (command === 'COMMIT') return;
-    throw new DatabaseError('REFUSED', 'The transaction was rolled back: one of its statements had failed.');
+    throw new DatabaseError('REFUSED', 'The transaction was rolled back because one of its statements failed.');
   }
 
   onEnded(callback: () => void): void {
@@ -178,13 +178,13 @@ class PostgresConnection implements Connection {
 
   async #run({ name, text, limitMs }: Statement, values: readonly Value[]): Promise<QueryResult> {
     if (this.#ended) {
-      throw new DatabaseError('UNAVAILABLE', `The connection to PostgreSQL ${this.#database} has ended.`);
+      throw new DatabaseError('UNAVAILABLE', `The connection to PostgreSQL ${this.#database} is closed.`);
     }
     try {
       const limit = limitMs === undefined ? {} : { query_timeout: limitMs };
       const result = await this.#client.query({ name, text, values: values.map(sent), ...limit });
       if (!this.#standbyLeftOut) return result;
-      throw new Error('somebody has cancelled the waiting for the synchronous standby');
+      throw new Error('the wait for the synchronous standby was canceled');
     } catch (error) {
       const sqlState = sqlStateOf(error);
       if (sqlState === undefined || sqlState === READ_ONLY) this.close();

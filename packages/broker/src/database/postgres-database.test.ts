@@ -15,7 +15,7 @@ const one = (text: string): { name: string; text: string } => ({ name: '', text 
 const PATIENT = { connectMs: 60_000, statementMs: 60_000 };
 const failsWith = (code: DatabaseErrorCode): object => ({ name: 'DatabaseError', code });
 
-describe('PostgreSQL as a database', { skip: real.missing }, () => {
+describe('PostgresDatabase', { skip: real.missing }, () => {
   let proxy: TcpProxy;
   const opened: Database[] = [];
   const open = async (options: Partial<PostgresOptions> = {}): Promise<Database> => {
@@ -35,7 +35,7 @@ describe('PostgreSQL as a database', { skip: real.missing }, () => {
     await proxy?.close();
   });
 
-  it('takes and gives bytes, numbers and lists as they are', async () => {
+  it('round-trips bytes, numbers and arrays', async () => {
     const database = await open();
     const bytes = Uint8Array.from({ length: 256 }, (_, i) => i);
     const [row] = await database.query<Record<string, unknown>>(
@@ -77,7 +77,7 @@ describe('PostgreSQL as a database', { skip: real.missing }, () => {
     await admin.query(one(`alter database ${name} reset synchronous_commit`));
   });
 
-  it('does all of a transaction or nothing, and again when others came in between', async () => {
+  it('runs a transaction atomically and retries it after a conflict', async () => {
     const database = await open();
     const insert = { name: 'insert', text: 'insert into t (id) values ($1)' };
     let attempts = 0;
@@ -107,7 +107,7 @@ describe('PostgreSQL as a database', { skip: real.missing }, () => {
     assert.equal(attempts, 2);
   });
 
-  it('carries statements out in their order, one that fails does not stop the others', async () => {
+  it('executes ordered statements in order and continues after a failure', async () => {
     const queries = (await open()).ordered();
     const append = {
       name: 'append',
@@ -123,7 +123,7 @@ describe('PostgreSQL as a database', { skip: real.missing }, () => {
     assert.deepEqual(answers, [[{ id: 2 }], [{ id: 3 }], '22012', [], [{ id: 4 }]]);
   });
 
-  it('says UNKNOWN when a statement may have been carried out', async () => {
+  it('reports UNKNOWN if a statement may have been executed', async () => {
     proxy = await TcpProxy.to(real.host, real.port);
     const database = await throughProxy();
     proxy.cutAfter = (bytes) => bytes.includes('insert into t');
@@ -140,7 +140,7 @@ describe('PostgreSQL as a database', { skip: real.missing }, () => {
     assert.deepEqual(await database.query(one('select id from t where id >= 100')), [{ id: 100 }]);
   });
 
-  it('says UNKNOWN when there is no answer in time, and goes on with another connection', async () => {
+  it('reports UNKNOWN on a timeout and continues on a new connection', async () => {
     proxy = await TcpProxy.to(real.host, real.port);
     const database = await throughProxy();
     const queries = database.ordered();
@@ -155,27 +155,27 @@ describe('PostgreSQL as a database', { skip: real.missing }, () => {
     assert.deepEqual(await queries.query(select), [{ one: 1 }]);
   });
 
-  it('says UNAVAILABLE when it is not reached, without a word of the password', async () => {
+  it('reports UNAVAILABLE if the server is unreachable, without revealing the password', async () => {
     proxy = await TcpProxy.to(real.host, real.port);
     const database = await throughProxy();
     proxy.shut();
-    await assert.rejects(database.query(one('select 1')), /is not reached|had no answer/);
+    await assert.rejects(database.query(one('select 1')), /is unreachable|got no response/);
     await assert.rejects(database.query(one('select 1')), failsWith('UNAVAILABLE'));
     proxy.open();
     await database.query(one('select 1'));
     const nowhere = open({ url: 'postgres://me:secret@127.0.0.1:1/db' });
     await assert.rejects(nowhere, (error: Error) => {
-      assert.match(error.message, /^PostgreSQL 127\.0\.0\.1:1\/db is not reached: .*ECONNREFUSED/);
+      assert.match(error.message, /^PostgreSQL 127\.0\.0\.1:1\/db is unreachable: .*ECONNREFUSED/);
       return !/secret/.test(JSON.stringify(error) + String(error.stack) + JSON.stringify(error.cause));
     });
   });
 
-  it('uses the first of several servers that serves', async () => {
+  it('uses the first available host', async () => {
     const database = await open({ url: real.url.replace('@', '@127.0.0.1:1,') });
     assert.deepEqual(await database.query(one('select 1 as one')), [{ one: 1 }]);
   });
 
-  it('rings when somebody notifies, and after each new connection', async () => {
+  it('calls the listener on a notification and after each connect', async () => {
     proxy = await TcpProxy.to(real.host, real.port);
     const database = await throughProxy();
     let rung: () => void = () => undefined;

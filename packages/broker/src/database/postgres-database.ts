@@ -66,7 +66,7 @@ async function createConnector(options: PostgresOptions): Promise<{ name: string
   if (!SCHEMA.test(schema)) {
     throw new DatabaseError(
       'REFUSED',
-      `The schema "${schema}" cannot be used: a letter, then small letters, digits and _ are.`,
+      `Invalid schema name "${schema}". Use a lowercase letter followed by lowercase letters, digits or _.`,
     );
   }
   const { postgresAddresses } = await import('./postgres-address.ts');

@@ -5,7 +5,7 @@ import { connectionError, statementError } from './postgres-error.ts';
 
 const withCode = (code: string): Error => Object.assign(new Error('no'), { code });
 
-it('what a statement came to follows from the code of its error', () => {
+it('classifies statement errors by SQLSTATE', () => {
   const expected: Record<string, DatabaseErrorCode> = {
     ECONNRESET: 'UNKNOWN', // no response
     EPIPE: 'UNKNOWN',
@@ -27,7 +27,7 @@ it('what a statement came to follows from the code of its error', () => {
   }
 });
 
-it('what a connection came to: only who we are and what we want is refused for good', () => {
+it('treats only authentication failures and unknown databases as permanent connection errors', () => {
   const codes = ['ECONNREFUSED', '57P03', '53300', '28P01', '3D000'];
   assert.deepEqual(
     codes.map((code) => connectionError('db', withCode(code)).code),

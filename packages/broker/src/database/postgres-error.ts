@@ -35,7 +35,7 @@ export function statementError(database: string, statement: string, error: unkno
   const sqlState = sqlStateOf(error);
   const code = sqlState === undefined ? 'UNKNOWN' : meaningOf(sqlState);
   const what = statement === '' ? 'a statement' : `the statement ${statement}`;
-  const how = sqlState === undefined ? 'had no answer' : 'failed';
+  const how = sqlState === undefined ? 'got no response' : 'failed';
   return new DatabaseError(code, `${what} ${how} at PostgreSQL ${database}: ${textOf(error)}`, {
     cause: error,
     sqlState,
@@ -49,7 +49,7 @@ export function connectionError(database: string, error: unknown): DatabaseError
   const refused = sqlState !== undefined && REFUSED_CONNECTIONS.test(sqlState);
   return new DatabaseError(
     refused ? 'REFUSED' : 'UNAVAILABLE',
-    `PostgreSQL ${database} ${refused ? 'refused the connection' : 'is not reached'}: ${textOf(error)}`,
+    `PostgreSQL ${database} ${refused ? 'refused the connection' : 'is unreachable'}: ${textOf(error)}`,
     { cause: error, sqlState },
   );
 }

@@ -116,7 +116,7 @@ const CONTROL_MESSAGES = {
 
 function controlRow({ offset, timestamp, key, value }: RecordView): DumpRow {
   const row = { row: 'control', offset, timestamp };
-  if (key === null || key.length < 4) return { ...row, undecoded: 'its key is too short', key, value };
+  if (key === null || key.length < 4) return { ...row, undecoded: 'the key is too short', key, value };
   const typeId = new DataView(key.buffer, key.byteOffset, key.byteLength).getInt16(2);
   const type = CONTROL_TYPES[typeId] ?? `type ${typeId}`;
   if (value === null) return { ...row, type, value };

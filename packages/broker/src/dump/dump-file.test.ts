@@ -89,7 +89,7 @@ describe('dump of a segment', () => {
     assert.deepEqual([third?.['control'], third?.['transactional'], third?.['producerId']], [true, true, 9]);
   });
 
-  it('says where damage is, and goes on with the next whole batch', async () => {
+  it('reports corruption and continues with the next valid batch', async () => {
     const first = batchAt(0, 3);
     const bad = Buffer.from(batchAt(3, 3));
     bad[90]! ^= 4;
@@ -105,7 +105,7 @@ describe('dump of a segment', () => {
     );
   });
 
-  it('tells an unfinished end, zeros and batches out of order', async () => {
+  it('reports a truncated tail, zeros and out-of-order batches', async () => {
     const whole = batchAt(0, 3);
     for (const tail of [batchAt(3, 3).subarray(0, 80), new Uint8Array(500)]) {
       const { rows, damages } = await dumpBytes(path, Buffer.concat([whole, tail]));
@@ -116,10 +116,10 @@ describe('dump of a segment', () => {
       );
     }
     const { rows } = await dumpBytes(path, Buffer.concat([whole, batchAt(1, 1)]));
-    assert.match(rowAsText(named(rows, 'damage')[0]!), /begins at offset 1, the one before ended at 2/);
+    assert.match(rowAsText(named(rows, 'damage')[0]!), /starts at offset 1, but the previous batch ended at 2/);
   });
 
-  it('reads the records of internal topics by the name of the folder', async () => {
+  it('decodes the records of internal topics based on the directory name', async () => {
     const key = new Writer();
     key.int16(offsetCommitType, 'kind');
     offsetCommitKey.encode(key, newOffsetCommitKey({ group: 'g', topic: 'orders', partition: 1 }), 0);
@@ -146,8 +146,8 @@ describe('dump of a segment', () => {
   });
 });
 
-describe('dump of the files beside a segment', () => {
-  it('prints indexes up to what was never used, and says where their order breaks', async () => {
+describe('dump of index and checkpoint files', () => {
+  it('prints indexes up to their unused space and reports out-of-order entries', async () => {
     const entries = Buffer.alloc(8 * 4);
     entries.writeUInt32BE(5, 0);
     entries.writeUInt32BE(4100, 4);
@@ -210,12 +210,12 @@ describe('dump of the files beside a segment', () => {
     assert.deepEqual(await text('orders-0/partition.metadata', `version: 0\ntopic_id: ${'A'.repeat(22)}`), [
       `partition topicId=${'A'.repeat(22)}`,
     ]);
-    assert.match((await text('orders-0/leader-epoch-checkpoint', '1\n'))[0]!, /^damage/);
+    assert.match((await text('orders-0/leader-epoch-checkpoint', '1\n'))[0]!, /^corruption/);
   });
 });
 
-describe('dump of our own files', () => {
-  it('prints the write-ahead log and the checkpoint, and finds damage between frames', async () => {
+describe('dump of Moldau\'s own files', () => {
+  it('prints the WAL and the checkpoint, and reports a corrupt frame', async () => {
     const world = await LogWorld.start();
     const log = await world.open(0);
     for (let offset = 0; offset < 9; offset += 3) {
@@ -256,7 +256,7 @@ describe('dump of our own files', () => {
     assert.equal(named(checkpoint.rows, 'partition')[0]?.['endOffset'], 9);
   });
 
-  it('prints the metadata log, and finds damage that later frames prove', async () => {
+  it('prints the metadata log and reports a corrupt frame that is followed by valid ones', async () => {
     const disk = new SimulatedDisk();
     const store = await openLocalMetadataStore({ disk, folder: '/metadata' });
     for (const clusterId of ['c']) {
@@ -279,7 +279,7 @@ describe('dump of our own files', () => {
   });
 });
 
-describe('dump of any bytes', () => {
+describe('dump of arbitrary bytes', () => {
   const names = [
     `orders-0/${ZEROS}.log`,
     `__consumer_offsets-0/${ZEROS}.log`,
@@ -298,7 +298,7 @@ describe('dump of any bytes', () => {
     `metadata/${ZEROS}.metadata`,
   ] as const;
 
-  it('ends in rows, whatever the file is said to be', async () => {
+  it('produces rows without throwing, for every file type', async () => {
     await fc.assert(
       fc.asyncProperty(fc.constantFrom(...names), fc.uint8Array({ maxLength: 400 }), async (name, bytes) => {
         const { damages, rows } = await dumpBytes(`/logs/${name}`, bytes);
@@ -309,7 +309,7 @@ describe('dump of any bytes', () => {
     );
   });
 
-  it('ends in rows when records have a right checksum and make no sense', async () => {
+  it('produces rows for records that have a valid checksum but cannot be decoded', async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.constantFrom(...names.slice(0, 5)),
@@ -334,7 +334,7 @@ describe('dump of any bytes', () => {
     );
   });
 
-  it('does not guess at other names', async () => {
+  it('returns undefined for an unknown file name', async () => {
     assert.equal((await dumpBytes('/logs/orders-0/quorum-state', Uint8Array.of(1))).damages, undefined);
   });
 });

@@ -16,7 +16,7 @@ const ENTRY_BYTES: Readonly<Record<IndexKind, number>> = {
 };
 const BLOCK_ENTRIES = 4096;
 const ADVICE =
-  'An index is made again from the .log file when it is missing: with the broker stopped, move this file away and start it.';
+  'A missing index is rebuilt from the .log file. Stop the broker, move this file away and restart.';
 
 /**
  * Returns 1 if the file is corrupt and 0 otherwise. Stops at the first corruption.
@@ -57,7 +57,7 @@ async function dumpEntries(
       const row = order.next(block, at);
       if (row === undefined) {
         if (!block.subarray(at, at + length).every((byte) => byte === 0)) {
-          return damage(position + at, 'the entry does not follow on the one before it');
+          return damage(position + at, 'the entry is out of order');
         }
         await sink({ row: 'unused', position: position + at, bytes: size - position - at });
         return 0;
@@ -66,7 +66,7 @@ async function dumpEntries(
     }
   }
   const rest = size % length;
-  return rest === 0 ? 0 : damage(size - rest, `the file ends within an entry (${rest} of ${length} bytes)`);
+  return rest === 0 ? 0 : damage(size - rest, `the file ends in the middle of an entry (${rest} of ${length} bytes)`);
 }
 
 class EntryOrder {

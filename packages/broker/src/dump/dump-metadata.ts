@@ -11,7 +11,7 @@ import {
 import type { DumpSink, DumpValue } from './dump-row.ts';
 
 const ADVICE =
-  'Start the broker: it cuts off a write that never ended, and stops with the details if what had been durable is damaged; then restore the file from a copy.';
+  'Start the broker. It truncates a torn write, or fails with details if durable data is ' + 'corrupt. In that case, restore the file from a backup.';
 
 /**
  * Returns the number of corruptions found.
@@ -37,7 +37,7 @@ export async function dumpMetadata(disk: Disk, path: string, sink: DumpSink): Pr
           row: 'end',
           position,
           bytes: bytes.length - position,
-          meaning: `a write that never ended: ${frame.problem}`,
+          meaning: `torn write: ${frame.problem}`,
         });
         break;
       }
@@ -49,7 +49,7 @@ export async function dumpMetadata(disk: Disk, path: string, sink: DumpSink): Pr
     const parsed = parse(text);
     await sink({ row: frame.kind, position, version: frame.sequence, content: parsed ?? text });
     if (parsed === undefined && text !== '')
-      await damage(position, 'the payload is not JSON, though its checksum is right');
+      await damage(position, 'the payload has a valid checksum but is not JSON');
     position = frame.end;
   }
   return damages;

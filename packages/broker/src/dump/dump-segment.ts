@@ -29,7 +29,7 @@ export async function dumpSegment(
           const baseOffset = batchBaseOffset(bytes, at);
           if (baseOffset < nextOffset) {
             damages += 1;
-            const problem = `the batch begins at offset ${baseOffset}, the one before ended at ${nextOffset - 1}`;
+            const problem = `the batch starts at offset ${baseOffset}, but the previous batch ended at ${nextOffset - 1}`;
             await sink({ row: 'damage', position: batchPosition, problem, advice: NOT_OF_ONE_LOG });
           }
           nextOffset = batchLastOffset(bytes, at) + 1;
@@ -40,7 +40,7 @@ export async function dumpSegment(
             row: 'damage',
             position: batchPosition,
             problem: `the records of the batch cannot be read: ${problem}`,
-            advice: 'Its checksum is right: it was written like this. Consumers fail on it too.',
+            advice: 'The checksum is valid, so the batch was written this way. Consumers fail on it too.',
           });
         },
         position,
@@ -63,8 +63,8 @@ export async function dumpSegment(
 }
 
 const NOT_OF_ONE_LOG =
-  'The file has been put together from several, or written by two processes: restore it from a copy.';
+  'The file was concatenated from several files or written by two processes. Restore it from a backup.';
 const AT_THE_END =
-  'All before it is whole. In the newest segment this is what a broker was writing when it died, and its next start cuts it off; in any other the file is damaged: restore it from a copy, or from another replica.';
+  'All earlier batches are intact. In the active segment, this is a torn write that the next ' + 'startup truncates. In any other segment, the file is corrupt: restore it from a backup or ' + 'another replica.';
 const IN_THE_MIDDLE =
-  'Records between here and `next` are lost in this file: restore it from a copy, or from another replica.';
+  'The records between this position and `next` are lost. Restore the file from a backup or ' + 'another replica.';

@@ -22,8 +22,8 @@ export const dumpSnapshot: SmallFileDump = async (disk, path, sink) => {
   if (producers === undefined) {
     return damage(
       sink,
-      'it is no producer snapshot of version 1, or its checksum is wrong',
-      'A broker makes it again from the log: with the broker stopped, move this file away and start it.',
+      'not a version 1 producer snapshot, or the checksum does not match',
+      'The broker rebuilds it from the log. Stop the broker, move this file away and restart.',
     );
   }
   for (const [producerId, { epoch, batches, ...entry }] of producers) {
@@ -45,8 +45,8 @@ export const dumpEpochs: SmallFileDump = async (disk, path, sink) => {
   if (epochs === undefined)
     return damage(
       sink,
-      'it is no list of epochs and offsets that grow',
-      'Moldau writes it and never reads it; Kafka needs it: let it be written anew by a start.',
+      'not a valid list of increasing epochs and offsets',
+      'Moldau writes this file but never reads it. Kafka needs it, so restart the broker to rewrite it.',
     );
   for (const entry of epochs) await sink({ row: 'epoch', ...entry });
   return 0;
@@ -61,8 +61,8 @@ export const dumpOffsets: SmallFileDump = async (disk, path, sink) => {
   if (offsets === undefined)
     return damage(
       sink,
-      'it is no list of topics, partitions and offsets',
-      'Moldau writes it and never reads it; Kafka needs it: let it be written anew by a start.',
+      'not a valid list of topics, partitions and offsets',
+      'Moldau writes this file but never reads it. Kafka needs it, so restart the broker to rewrite it.',
     );
   for (const [partition, offset] of offsets) await sink({ row: 'offset', partition, offset });
   return 0;
@@ -73,8 +73,8 @@ export const dumpPartitionMetadata: SmallFileDump = async (disk, path, sink) => 
   if (topicId === undefined)
     return damage(
       sink,
-      'it does not say "version: 0" and "topic_id: ..."',
-      'Restore it from a copy, or from another partition of the topic.',
+      'expected "version: 0" and "topic_id: ..."',
+      'Restore it from a backup or from another partition of the topic.',
     );
   await sink({ row: 'partition', topicId });
   return 0;
@@ -92,6 +92,6 @@ export const dumpCheckpoint: SmallFileDump = async (disk, path, sink) => {
     return 0;
   } catch (error) {
     if (!(error instanceof LogError || error instanceof SyntaxError)) throw error;
-    return damage(sink, error.message, 'Restore the file from a copy of the data folder.');
+    return damage(sink, error.message, 'Restore the file from a backup of the data directory.');
   }
 };

@@ -22,7 +22,7 @@ import type { DumpSink } from './dump-row.ts';
 import { decoderOfTopic } from './record-decoders.ts';
 
 const ADVICE =
-  'Start the broker: it reads all files of the write-ahead log, cuts off what was never acknowledged, and stops with the details if acknowledged records are damaged.';
+  'Start the broker. It scans all WAL files, truncates unacknowledged writes, and fails with ' + 'details if acknowledged records are corrupt.';
 
 /**
  * Returns the number of corruptions found.
@@ -95,7 +95,7 @@ class WalDump {
       if ((await this.#header(at)) === undefined) continue;
       await this.#damage(
         position,
-        `no whole frame is here, but one is at byte ${at}, so that this had been written`,
+        `invalid frame, followed by a valid frame at byte ${at}`,
       );
       return at;
     }
@@ -105,8 +105,8 @@ class WalDump {
       bytes: this.#size - position,
       meaning:
         this.#epoch === undefined
-          ? 'no frame: the file was never used, or its first write never ended'
-          : 'behind the last frame: unused room, what the file held before, or a write that never ended',
+          ? 'no frames: the file was never used, or its first write was torn'
+          : 'after the last frame: unused space, stale content or a torn write',
     });
     return undefined;
   }
@@ -162,7 +162,7 @@ class WalDump {
     if (!whole) {
       await this.#damage(
         position,
-        `the batch of offsets ${entry.baseOffset} to ${entry.lastOffset} is not what was written`,
+        `the batch with offsets ${entry.baseOffset} to ${entry.lastOffset} is corrupt`,
       );
       return;
     }

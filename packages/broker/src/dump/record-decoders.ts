@@ -185,11 +185,11 @@ function keyed(
   key: Uint8Array | null,
   value: Uint8Array | null,
 ): DecodedRecord | { readonly problem: string } {
-  if (key === null) return { problem: 'it has no key' };
+  if (key === null) return { problem: 'the record has no key' };
   const keyReader = new Reader(key);
   const kind = keyReader.int16('kind');
   const codecs = kinds.get(kind);
-  if (codecs === undefined) return { problem: `its kind ${kind} is not known` };
+  if (codecs === undefined) return { problem: `unknown kind ${kind}` };
   const [keyCodec, valueCodec] = codecs;
   const type = keyCodec.name.replace(/Key$/, '');
   // Keys have a type in place of a version, so each key has a single version.

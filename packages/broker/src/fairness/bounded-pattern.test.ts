@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { boundedPattern } from './bounded-pattern.ts';
 
-describe('a pattern that a client sends', () => {
-  it('matches as usual', () => {
+describe('compileBoundedPattern', () => {
+  it('matches ordinary patterns', () => {
     const uuid = boundedPattern('app-[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}');
     assert.equal(uuid?.matches('app-0a0a0a0a-0a0a-0a0a-0a0a-0a0a0a0a0a0a'), true);
     assert.equal(uuid?.matches('app-'), false);
@@ -18,11 +18,11 @@ describe('a pattern that a client sends', () => {
     `[${'ab'.repeat(1000)}]`,
     '[',
   ])
-    it(`is refused when it is none, or large: ${expression.slice(0, 20)}`, () => {
+    it(`rejects an invalid or oversized pattern: ${expression.slice(0, 20)}`, () => {
       assert.equal(boundedPattern(expression), undefined);
     });
 
-  it('does not match a text that would take long', () => {
+  it('does not match an input that exceeds the work limit', () => {
     const pattern = boundedPattern('(a?){50}a*');
     assert.deepEqual(
       [pattern?.matches('a'.repeat(100)), pattern?.matches('a'.repeat(30_000))],

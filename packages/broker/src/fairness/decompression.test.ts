@@ -8,7 +8,7 @@ import { CountingPlaces } from '../testing/counting-places.ts';
 const bomb = { codec: codecId('zstd'), bytes: compress('zstd', new Uint8Array(1_000_000)) };
 
 describe('decompression', () => {
-  it('is done at once only when it is small before and after', () => {
+  it('runs inline only if both input and output are small', () => {
     for (const codec of CODEC_NAMES) {
       const plain = Buffer.from('moldau'.repeat(100));
       const compressed = compress(codec, plain);
@@ -19,7 +19,7 @@ describe('decompression', () => {
     assert.equal(decompressSmall(bomb.codec, bomb.bytes), undefined);
   });
 
-  it('of much takes a place, and leaves it when it is over, whatever comes of it', async () => {
+  it('acquires a permit for large data and releases it on success and on failure', async () => {
     const places = new CountingPlaces(1);
     const decompression = new Decompression(undefined, places);
     const look = (bytes: Uint8Array, maxSize?: number) =>

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FairQueue } from './fair-queue.ts';
 
-test('owners take turns, each in its own order', () => {
+test('serves owners round-robin and each owner in FIFO order', () => {
   const queue = new FairQueue<string>();
   const [a, b, c] = [{}, {}, {}];
   for (const item of ['a1', 'a2', 'a3', 'a4']) queue.add(a, item);

@@ -32,7 +32,7 @@ function scene(): { clock: SimulatedClock; account: MemoryAccount } {
   return { clock, account: new MemoryAccount(clock, 1000) };
 }
 
-test('who needs more than there is waits, first come first served', () => {
+test('reservations that do not fit wait in FIFO order', () => {
   const { account } = scene();
   const first = new Client(account, 900);
   first.moved = undefined;
@@ -46,7 +46,7 @@ test('who needs more than there is waits, first come first served', () => {
   assert.deepEqual([third.granted, account.used], [true, 850]);
 });
 
-test('more than there is at all is had by one who is alone', () => {
+test('a reservation larger than the pool is granted when the pool is empty', () => {
   const { account } = scene();
   const [first, second] = [new Client(account), new Client(account)];
   assert.deepEqual([first.ask(5000), second.ask(1)], [true, false]);
@@ -54,7 +54,7 @@ test('more than there is at all is had by one who is alone', () => {
   assert.equal(second.granted, true);
 });
 
-test('who has left is not waited for', () => {
+test('a cancelled reservation does not block later ones', () => {
   const { account } = scene();
   const first = new Client(account, 500);
   const [second, third] = [new Client(account), new Client(account)];
@@ -63,14 +63,14 @@ test('who has left is not waited for', () => {
   assert.deepEqual([third.granted, first.gone], [true, false]);
 });
 
-test('while others have room nobody goes, however long he holds it', () => {
+test('no client is evicted while no reservation is waiting', () => {
   const { clock, account } = scene();
   const first = new Client(account, 1000);
   clock.advance(3_600_000);
   assert.deepEqual([first.gone, clock.pending], [false, 0]);
 });
 
-test('when others need room the greediest goes whose peer does nothing; drips are nothing; never one who waits for the broker', () => {
+test('evicts the largest stalled client, treats trickling as stalled, and spares clients that wait for the broker', () => {
   const { clock, account } = scene();
   const works = new Client(account, 400);
   works.moved = undefined;
@@ -90,7 +90,7 @@ test('when others need room the greediest goes whose peer does nothing; drips ar
   assert.deepEqual([asks.granted, account.used], [true, 800]);
 });
 
-test('what is there already counts though there is no room, and sends the greediest away', () => {
+test('forceReserve may exceed the limit, which evicts the largest client', () => {
   const { clock, account } = scene();
   const [first, second] = [new Client(account, 600), new Client(account, 700)];
   clock.advance(STALLED_MS + 500);

@@ -9,7 +9,7 @@ const settings = (memoryMaxBytes: number) => ({
   socketRequestMaxBytes: 100 * MB,
 });
 
-test('the parts are the whole, and requests get what queued.max.request.bytes says', () => {
+test('the categories add up to the limit, and queued.max.request.bytes overrides the request budget', () => {
   const parts = memoryPlan(settings(256 * MB));
   assert.equal(
     Object.values(parts).reduce((sum, part) => sum + part, 0),
@@ -18,13 +18,13 @@ test('the parts are the whole, and requests get what queued.max.request.bytes sa
   assert.equal(memoryPlan({ ...settings(256 * MB), queuedMaxRequestBytes: 5 * MB }).requests, 5 * MB);
 });
 
-test('the shares of several brokers are together what one has', () => {
+test('per-broker budgets add up to the process budget', () => {
   const plan = memoryPlan(settings(256 * MB));
   for (const [part, bytes] of Object.entries(shareOfBroker(plan, 4)))
     assert.equal(bytes * 4, plan[part as keyof typeof plan]);
 });
 
-test('what the process may take fits every machine from 512 MB on, with the heap that Node gives it', () => {
+test('the resident set limit fits every machine with at least 512 MB and the default Node.js heap', () => {
   for (let machine = 512 * MB; machine <= 64 * 1024 * MB; machine *= 2) {
     const heap = Math.min(machine / 4, 4096 * MB);
     assert.ok(memorySum(settings(suitableMemory(machine, heap))) < machine, `${machine / MB} MB`);

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Places } from './places.ts';
 
-test('no more are at work than there are places, and owners take turns for them', async () => {
+test('limits concurrency to its permits and serves owners round-robin', async () => {
   const places = new Places(2);
   const log: string[] = [];
   const work = async (owner: object, name: string) => {

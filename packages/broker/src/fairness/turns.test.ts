@@ -53,14 +53,14 @@ async function work(
   }
 }
 
-test('short work goes through without a pause', async () => {
+test('a short task never yields', async () => {
   const all = scene();
   await work(all, {}, 'a', 2);
   assert.deepEqual(all.log, ['a1', 'a2']);
   assert.equal(all.turns.waiting, 0);
 });
 
-test('long work lets the event loop pass after each slice', async () => {
+test('a long task yields to the event loop after each slice', async () => {
   const all = scene();
   const done = work(all, {}, 'a', 6);
   const perPass: number[] = [all.log.length];
@@ -69,7 +69,7 @@ test('long work lets the event loop pass after each slice', async () => {
   assert.deepEqual(perPass, [2, 4, 6, 6]);
 });
 
-test('each of many items is worked on once, in order, in slices', async () => {
+test('forEach visits each item once, in order, across slices', async () => {
   const { clock, turns, log } = scene();
   const done = turns.each({}, 'abcde', (item) => {
     clock.work(1);
@@ -81,7 +81,7 @@ test('each of many items is worked on once, in order, in slices', async () => {
   assert.deepEqual(perPass, ['ab', 'abcd', 'abcde', 'abcde']);
 });
 
-test('owners take turns: a hundred pieces of one hold up nobody else', async () => {
+test('an owner with many tasks does not starve other owners', async () => {
   const all = scene();
   const greedy = {};
   const works = ['a', 'b', 'c'].map((name) => work(all, greedy, name, 4));

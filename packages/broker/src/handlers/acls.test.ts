@@ -42,7 +42,7 @@ const ANYTHING = {
 };
 const AUTHORIZER = 'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer';
 
-test('rules are created, described by resource, deleted, and outlive a restart', () =>
+test('ACLs can be created, described by resource and deleted, and survive a restart', () =>
   simulate({ settings: [AUTHORIZER, 'allow.everyone.if.no.acl.found=true'] }, async (cluster) => {
     const client = await cluster.connect(0);
     const creations = [RULE, { ...RULE, operation: AclOperation.WRITE }, { ...RULE, resourceName: '' }];
@@ -78,7 +78,7 @@ test('rules are created, described by resource, deleted, and outlive a restart',
     assert.equal(deleted.filterResults[0]?.matchingAcls.length, 2);
   }));
 
-test('without an authorizer there are no rules', () =>
+test('DescribeAcls returns SECURITY_DISABLED without an authorizer', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect(0);
     const described = await ask(

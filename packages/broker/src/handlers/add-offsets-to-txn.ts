@@ -4,12 +4,12 @@ import {
   type AddOffsetsToTxnRequest,
   type AddOffsetsToTxnResponse,
 } from '@moldau/protocol/generated/add-offsets-to-txn.ts';
-import { addOffsetsToTxn as guard } from './access/transaction-guards.ts';
+import { addOffsetsToTxnGuard } from './access/transaction-guards.ts';
 import { defineApi } from './services.ts';
 
 export const addOffsetsToTxn = defineApi<AddOffsetsToTxnRequest, AddOffsetsToTxnResponse>({
   request: addOffsetsToTxnRequest,
   response: addOffsetsToTxnResponse,
-  guard,
+guard: addOffsetsToTxnGuard,
   handle: (services, context, request) => services.transactions.addOffsetsToTxn(request, context),
 });

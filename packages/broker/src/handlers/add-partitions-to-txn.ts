@@ -4,14 +4,14 @@ import {
   type AddPartitionsToTxnRequest,
   type AddPartitionsToTxnResponse,
 } from '@moldau/protocol/generated/add-partitions-to-txn.ts';
-import { addPartitionsToTxn as guard } from './access/transaction-guards.ts';
+import { addPartitionsToTxnGuard } from './access/transaction-guards.ts';
 import { defineApi } from './services.ts';
 
 /** From v4, only brokers send this request, and it can cover many transactions. */
 export const addPartitionsToTxn = defineApi<AddPartitionsToTxnRequest, AddPartitionsToTxnResponse>({
   request: addPartitionsToTxnRequest,
   response: addPartitionsToTxnResponse,
-  guard,
+guard: addPartitionsToTxnGuard,
   pieces: {
     levels: [
       {

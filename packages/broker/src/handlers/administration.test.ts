@@ -30,7 +30,7 @@ import { batchOf, sequenced } from '../testing/batches.ts';
 import { createTopic, describeTopic, leaderOf, newProducerId, produce } from '../testing/calls.ts';
 import { simulate } from '../testing/simulated-cluster.ts';
 
-test('DescribeCluster names every broker, and only brokers have endpoints here', () =>
+test('DescribeCluster lists every broker and supports only the broker endpoint type', () =>
   simulate({ brokers: 3 }, async (cluster) => {
     const client = await cluster.connect();
     const described = await ask(client, describeClusterRequest, describeClusterResponse, {});
@@ -45,7 +45,7 @@ test('DescribeCluster names every broker, and only brokers have endpoints here',
     assert.equal(await endpoint(3), ErrorCode.UNSUPPORTED_ENDPOINT_TYPE);
   }));
 
-test('DescribeTopicPartitions goes through all partitions by its cursor, each once', () =>
+test('DescribeTopicPartitions returns each partition once when paging with the cursor', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     for (const [name, partitions] of [
@@ -84,7 +84,7 @@ test('DescribeTopicPartitions goes through all partitions by its cursor, each on
     assert.equal(unknown.topics[0]!.errorCode, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
   }));
 
-test('DescribeLogDirs tells the size of partitions and the space of the disk', () =>
+test('DescribeLogDirs reports partition sizes and disk space', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'topic', 2);
@@ -102,7 +102,7 @@ test('DescribeLogDirs tells the size of partitions and the space of the disk', (
     assert.ok(sizes.get(0)! >= 5000);
   }));
 
-test('DescribeLogDirs is answered before the first record, and says so when the disk does not tell', () =>
+test('DescribeLogDirs works on an empty broker and returns KAFKA_STORAGE_ERROR if the disk query fails', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     const describe = async () =>
@@ -115,7 +115,7 @@ test('DescribeLogDirs is answered before the first record, and says so when the 
     assert.equal((await describe()).errorCode, ErrorCode.NONE);
   }));
 
-test('DescribeProducers tells the last sequence of each', () =>
+test('DescribeProducers reports the last sequence of each producer', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'topic');
@@ -138,7 +138,7 @@ test('DescribeProducers tells the last sequence of each', () =>
     assert.equal(unknown!.errorCode, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
   }));
 
-test('DescribeProducers is answered by every replica, and by no other broker', () =>
+test('DescribeProducers succeeds on every replica and on no other broker', () =>
   simulate({ brokers: 3 }, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'topic', 1, {}, 2);
@@ -158,7 +158,7 @@ test('DescribeProducers is answered by every replica, and by no other broker', (
     }
   }));
 
-test('ElectLeaders finds nothing to do where the preferred leader leads', () =>
+test('ElectLeaders returns ELECTION_NOT_NEEDED if the preferred replica is the leader', () =>
   simulate({ brokers: 3 }, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'topic', 2, {}, 3);
@@ -204,7 +204,7 @@ test('ElectLeaders finds nothing to do where the preferred leader leads', () =>
     );
   }));
 
-test('no partition is ever on the move', () =>
+test('ListPartitionReassignments is always empty', () =>
   simulate({}, async (cluster) => {
     const answer = await ask(
       await cluster.connect(),

@@ -371,14 +371,14 @@ const EXPECTED_ERRORS: Readonly<Record<string, readonly string[]>> = {
   WriteShareGroupState: ['NOT_COORDINATOR'],
 };
 
-test('the requests of this test cover exactly the APIs that are offered', () => {
+test('the sample requests cover exactly the supported APIs', () => {
   const offered = [...allApis().values()].map((api) => nameOf(api)).sort();
   assert.deepEqual(offered, Object.keys(REQUESTS).sort());
 });
 
 for (const api of allApis().values()) {
   const { lowestVersion, highestVersion } = api.request;
-  test(`${nameOf(api)} is answered in versions ${lowestVersion} to ${highestVersion}`, () =>
+  test(`${nameOf(api)} responds in versions ${lowestVersion} to ${highestVersion}`, () =>
     simulate({}, async (cluster) => {
       const client = await cluster.connect();
       const group = await prepare(cluster, client);
@@ -437,7 +437,7 @@ async function beginTransaction(
 for (const api of allApis().values()) {
   const { lowestVersion, highestVersion } = api.request;
 
-  test(`${nameOf(api)} is answered in all versions when nothing that it names exists`, () =>
+  test(`${nameOf(api)} responds in all versions when the named resources do not exist`, () =>
     simulate({ settings: ['auto.create.topics.enable=false'] }, async (cluster) => {
       const client = await cluster.connect();
       for (let version = lowestVersion; version <= highestVersion; version++) {
@@ -458,7 +458,7 @@ for (const api of allApis().values()) {
       }
     }));
 
-  test(`${nameOf(api)} is answered in all versions by every broker of three`, () =>
+  test(`${nameOf(api)} responds in all versions on each of three brokers`, () =>
     simulate({ brokers: 3 }, async (cluster) => {
       const situation = await prepare(cluster, await cluster.connect());
       for (const broker of [0, 1, 2]) {

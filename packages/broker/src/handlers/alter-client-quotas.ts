@@ -8,15 +8,15 @@ import {
   type AlterClientQuotasRequest,
   type AlterClientQuotasResponse,
 } from '@moldau/protocol/generated/alter-client-quotas.ts';
-import { alterClientQuotas as decide } from '../security/quotas/alter-client-quotas.ts';
-import { alterClientQuotas as guard } from './access/cluster-guards.ts';
+import { alterClientQuotas as decideAlterClientQuotas } from '../security/quotas/alter-client-quotas.ts';
+import { alterClientQuotasGuard } from './access/cluster-guards.ts';
 import { propose } from './propose.ts';
 import { defineApi } from './services.ts';
 
 export const alterClientQuotas = defineApi<AlterClientQuotasRequest, AlterClientQuotasResponse>({
   request: alterClientQuotasRequest,
   response: alterClientQuotasResponse,
-  guard,
+guard: alterClientQuotasGuard,
   pieces: {
     levels: [{ asked: 'entries', answered: 'entries', by: ['entity'] }],
     size: 50,
@@ -24,7 +24,7 @@ export const alterClientQuotas = defineApi<AlterClientQuotasRequest, AlterClient
   },
   async handle(services, _context, request) {
     const { entries, validateOnly } = request;
-    const { answer, failure } = await propose(services, (image) => decide(image, entries, { validateOnly }));
+    const { answer, failure } = await propose(services, (image) => decideAlterClientQuotas(image, entries, { validateOnly }));
     const results = answer ?? entries.map(({ entity }) => ({ entity, ...failure }));
     return newAlterClientQuotasResponse({
       entries: results.map(({ entity, errorCode, errorMessage }) =>

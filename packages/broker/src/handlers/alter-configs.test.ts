@@ -60,7 +60,7 @@ async function alter(
   ).responses[0]!;
 }
 
-test('a change counts at once and after a power cut, and can be taken back', () =>
+test('a config change takes effect immediately, survives a power failure and can be deleted', () =>
   simulate({}, async (cluster) => {
     let client = await cluster.connect();
     await createTopic(client, 'topic');
@@ -79,7 +79,7 @@ test('a change counts at once and after a power cut, and can be taken back', () 
     assert.equal((await large()).errorCode, ErrorCode.NONE);
   }));
 
-test('the timestamp type can be changed under a running producer', () =>
+test('message.timestamp.type can change while a producer is running', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'topic');
@@ -88,7 +88,7 @@ test('the timestamp type can be changed under a running producer', () =>
     assert.ok((await produce(client, 'topic', batchOf(['a']))).logAppendTimeMs > 0);
   }));
 
-test('AlterConfigs replaces all settings of the topic', () =>
+test('AlterConfigs replaces all configs of the topic', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'topic', 1, { 'retention.ms': '1000' });
@@ -99,7 +99,7 @@ test('AlterConfigs replaces all settings of the topic', () =>
     assert.equal((await setting(client, 'retention.ms'))[1], DEFAULT_SOURCE);
   }));
 
-test('a bad change is refused with a reason; validate-only changes nothing', () =>
+test('an invalid change is rejected with a message, and validateOnly changes nothing', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'topic');
@@ -122,7 +122,7 @@ test('a bad change is refused with a reason; validate-only changes nothing', () 
     assert.equal((await describe(client, unknown)).errorCode, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
   }));
 
-test('a broker describes itself, with where it listens', () =>
+test('DescribeConfigs for a broker includes its advertised listeners', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     const resourceName = String(cluster.running.brokers[0]!.id);

@@ -6,8 +6,8 @@ import {
   type AlterConfigsRequest,
   type AlterConfigsResponse,
 } from '@moldau/protocol/generated/alter-configs.ts';
-import { alterConfigs as decide } from '../settings/alter-configs.ts';
-import { alterConfigs as guard, deadLetterAuthorizer } from './access/config-guards.ts';
+import { alterConfigs as decideAlterConfigs } from '../settings/alter-configs.ts';
+import { alterConfigsGuard, deadLetterAuthorizer } from './access/config-guards.ts';
 import { propose } from './propose.ts';
 import { defineApi } from './services.ts';
 
@@ -15,7 +15,7 @@ import { defineApi } from './services.ts';
 export const alterConfigs = defineApi<AlterConfigsRequest, AlterConfigsResponse>({
   request: alterConfigsRequest,
   response: alterConfigsResponse,
-  guard,
+guard: alterConfigsGuard,
   pieces: {
     levels: [{ asked: 'resources', answered: 'responses', by: ['resourceType', 'resourceName'] }],
     size: 50,
@@ -27,7 +27,7 @@ export const alterConfigs = defineApi<AlterConfigsRequest, AlterConfigsResponse>
     const authorizeDeadLetters = deadLetterAuthorizer(services, context);
     const { resources, validateOnly } = request;
     const { answer, failure } = await propose(services, (image) =>
-      decide(image, resources, { settings, brokerId, mode: 'replace', validateOnly, authorizeDeadLetters }),
+      decideAlterConfigs(image, resources, { settings, brokerId, mode: 'replace', validateOnly, authorizeDeadLetters }),
     );
     const outcomes =
       answer ??

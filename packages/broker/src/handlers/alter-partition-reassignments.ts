@@ -10,7 +10,7 @@ import {
   type AlterPartitionReassignmentsResponse,
 } from '@moldau/protocol/generated/alter-partition-reassignments.ts';
 import { reassignPartitions } from '../metadata/reassign-partitions.ts';
-import { alterPartitionReassignments as guard } from './access/cluster-guards.ts';
+import { alterPartitionReassignmentsGuard } from './access/cluster-guards.ts';
 import { propose } from './propose.ts';
 import { defineApi } from './services.ts';
 
@@ -22,7 +22,7 @@ export const alterPartitionReassignments = defineApi<
 >({
   request: alterPartitionReassignmentsRequest,
   response: alterPartitionReassignmentsResponse,
-  guard,
+guard: alterPartitionReassignmentsGuard,
   pieces: {
     levels: [
       { asked: 'topics', answered: 'responses', by: ['name'] },

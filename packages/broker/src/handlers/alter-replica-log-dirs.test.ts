@@ -37,7 +37,7 @@ async function moved(topics: { readonly name: string; readonly partitions: numbe
   return { pauses, results: (answer as AlterReplicaLogDirsResponse).results };
 }
 
-test('many topics are answered while others are served', async () => {
+test('yields while handling many topics', async () => {
   const { pauses, results } = await moved(
     numbers(5000).map((index) => ({ name: `t${index}`, partitions: [0] })),
   );
@@ -45,7 +45,7 @@ test('many topics are answered while others are served', async () => {
   assert.ok(pauses >= 20, `${pauses} pauses`);
 });
 
-test('many partitions of a topic are answered while others are served', async () => {
+test('yields while handling many partitions of one topic', async () => {
   const { pauses, results } = await moved([{ name: 't', partitions: numbers(10_000) }]);
   assert.deepEqual(
     results.map(({ partitions }) => partitions.length),

@@ -10,13 +10,13 @@ import {
   type AlterReplicaLogDirsRequest,
   type AlterReplicaLogDirsResponse,
 } from '@moldau/protocol/generated/alter-replica-log-dirs.ts';
-import { alterReplicaLogDirs as guard } from './access/cluster-guards.ts';
+import { alterReplicaLogDirsGuard } from './access/cluster-guards.ts';
 import { defineApi, type Services } from './services.ts';
 
 export const alterReplicaLogDirs = defineApi<AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse>({
   request: alterReplicaLogDirsRequest,
   response: alterReplicaLogDirsResponse,
-  guard,
+guard: alterReplicaLogDirsGuard,
   async handle(services, { connection }, { dirs }) {
     const work = answering(services, dirs);
     for (;;) {

@@ -17,13 +17,25 @@ import {
   type CredentialUpsertion,
 } from '../security/scram/alter-credentials.ts';
 import { refusal, type Outcome } from '../settings/outcome.ts';
-import { alterUserScramCredentials as guard } from './access/cluster-guards.ts';
+import { AclOperation } from '../image/acl-binding.ts';
+import { needs, REFUSED } from './access/cluster-guards.ts';
 import { propose } from './propose.ts';
 import { defineApi } from './services.ts';
 
 const TOO_MANY = refusal(
   ErrorCode.POLICY_VIOLATION,
-  `A request can alter ${MAX_ALTERATIONS} credentials at most.`,
+  `A request can alter at most ${MAX_ALTERATIONS} credentials.`,
+);
+
+const alterUserScramCredentialsGuard = needs<
+  AlterUserScramCredentialsRequest,
+  AlterUserScramCredentialsResponse
+>(AclOperation.ALTER, ({ deletions, upsertions }) =>
+  newAlterUserScramCredentialsResponse({
+    results: [...new Set([...deletions, ...upsertions].map(({ name }) => name))].map((user) =>
+      newAlterUserScramCredentialsResult({ ...REFUSED, user }),
+    ),
+  }),
 );
 
 export const alterUserScramCredentials = defineApi<
@@ -32,7 +44,7 @@ export const alterUserScramCredentials = defineApi<
 >({
   request: alterUserScramCredentialsRequest,
   response: alterUserScramCredentialsResponse,
-  guard,
+guard: alterUserScramCredentialsGuard,
   async handle(services, { connection }, { deletions, upsertions }) {
     const { turns } = services;
     const answeredAlike = async (outcome: Outcome) => {

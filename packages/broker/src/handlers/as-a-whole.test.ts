@@ -7,7 +7,7 @@ import { ask } from '../testing/ask.ts';
 import { simulate } from '../testing/simulated-cluster.ts';
 import { MAX_WHOLE_ELEMENTS } from './as-a-whole.ts';
 
-test('a request that cannot be cut is taken up to the limit, and told of it beyond', () =>
+test('a request that cannot be chunked is accepted up to the array limit and rejected above it', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     const list = async (length: number) => {
@@ -20,5 +20,5 @@ test('a request that cannot be cut is taken up to the limit, and told of it beyo
     const { errorMessage } = await ask(client, updateFeaturesRequest, updateFeaturesResponse, {
       featureUpdates,
     });
-    assert.equal(errorMessage, 'The request has 20001 featureUpdates; 20000 are taken at most.');
+    assert.equal(errorMessage, 'The request has 20001 featureUpdates; the limit is 20000.');
   }));

@@ -12,7 +12,7 @@ export function lengthRefusal(request: object): Outcome | undefined {
     if (Array.isArray(list) && list.length > MAX_WHOLE_ELEMENTS)
       return refusal(
         ErrorCode.INVALID_REQUEST,
-        `The request has ${list.length} ${name}; ${MAX_WHOLE_ELEMENTS} are taken at most.`,
+        `The request has ${list.length} ${name}; the limit is ${MAX_WHOLE_ELEMENTS}.`,
       );
   }
   return undefined;

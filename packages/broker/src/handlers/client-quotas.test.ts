@@ -69,7 +69,7 @@ async function silence(cluster: SimulatedCluster, client: SimulatedClient): Prom
 const produceWhole = (client: SimulatedClient, value: string) =>
   client.request(produceRequest, produceResponse, produceTo('topic', 0, batchOf([value])), PRODUCE_BY_NAME);
 
-test('who produces too much is answered at once, told how long to wait, and heard again when that has passed', () =>
+test('a producer over its quota gets an immediate response with a throttle time, and is muted for that time', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'topic');
@@ -81,14 +81,14 @@ test('who produces too much is answered at once, told how long to wait, and hear
     // 20 KB in ten seconds is twice the quota.
     assert.ok(answer.throttleTimeMs > 9900 && answer.throttleTimeMs < 10_300, `${answer.throttleTimeMs}`);
     const other = await cluster.connect();
-    assert.ok((await silence(cluster, other)) < 1000, 'another connection is not held back');
+    assert.ok((await silence(cluster, other)) < 1000, 'another connection is not throttled');
     const silentMs = await silence(cluster, client);
-    assert.ok(Math.abs(silentMs - answer.throttleTimeMs) < 300, `silent for ${silentMs} ms`);
+    assert.ok(Math.abs(silentMs - answer.throttleTimeMs) < 300, `muted for ${silentMs} ms`);
     await cluster.sleep(1000);
     assert.equal((await produceWhole(client, 'small')).throttleTimeMs, 0, 'all windows have passed');
   }));
 
-test('produce requests that wait behind one another are all taken, at the pace of the quota', () =>
+test('pipelined Produce requests are all accepted at the quota rate', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'topic');
@@ -102,7 +102,7 @@ test('produce requests that wait behind one another are all taken, at the pace o
     assert.equal((await readAll(client, 'topic')).length, 30);
   }));
 
-test('quotas survive a power cut', () =>
+test('quotas survive a power failure', () =>
   simulate({}, async (cluster) => {
     await createTopic(await cluster.connect(), 'topic');
     await setQuota(cluster, 'producer_byte_rate', 1000);
@@ -111,17 +111,17 @@ test('quotas survive a power cut', () =>
     assert.ok((await produceWhole(await cluster.connect(), LARGE)).throttleTimeMs > 9000);
   }));
 
-test('produce without an answer is held back too', () =>
+test('an acks=0 producer is throttled too', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'topic');
     await setQuota(cluster, 'producer_byte_rate', 1000);
     client.send(produceRequest, produceTo('topic', 0, batchOf([LARGE]), 0), PRODUCE_BY_NAME);
     const silentMs = await silence(cluster, client);
-    assert.ok(silentMs > 9000, `silent for ${silentMs} ms`);
+    assert.ok(silentMs > 9000, `muted for ${silentMs} ms`);
   }));
 
-test('who fetches too much gets nothing now, and everything when it asks again', () =>
+test('a consumer over its quota gets an empty response, and the records on a later fetch', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'topic');
@@ -129,18 +129,18 @@ test('who fetches too much gets nothing now, and everything when it asks again',
     await setQuota(cluster, 'consumer_byte_rate', 3000);
     const first = await sendFetch(client, fetchOf('topic', 0));
     assert.equal(first.throttleTimeMs, 0);
-    assert.ok(first.responses[0]!.partitions[0]!.records !== null, 'at most what the quota allows at once');
+    assert.ok(first.responses[0]!.partitions[0]!.records !== null, 'the first response is capped by the quota');
     const second = await sendFetch(client, fetchOf('topic', 1));
     assert.deepEqual(second.responses, []);
     assert.equal(second.errorCode, ErrorCode.NONE);
     assert.ok(second.throttleTimeMs > 3000, `${second.throttleTimeMs}`);
     const silentMs = await silence(cluster, client);
-    assert.ok(Math.abs(silentMs - second.throttleTimeMs) < 300, `silent for ${silentMs} ms`);
+    assert.ok(Math.abs(silentMs - second.throttleTimeMs) < 300, `muted for ${silentMs} ms`);
     await cluster.sleep(15_000);
     assert.equal((await fetch(client, 'topic', 1)).errorCode, ErrorCode.NONE);
   }));
 
-test('a fetch session that is held back loses nothing, and one that was to begin then begins later', () =>
+test('throttling loses no data in a fetch session and does not create a new session', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'topic');
@@ -156,7 +156,7 @@ test('a fetch session that is held back loses nothing, and one that was to begin
     assert.equal(
       large.responses[0]?.partitions.length,
       1,
-      'more than the quota allows at once, after a while without',
+      'an idle client may exceed the quota once',
     );
     const held = await sendFetch(client, goOn(2));
     assert.equal(held.sessionId, begun.sessionId);
@@ -172,7 +172,7 @@ test('a fetch session that is held back loses nothing, and one that was to begin
     assert.equal(after.responses[0]?.partitions.length, 1);
   }));
 
-test('a connection that is held back can end, and the broker can stop', () =>
+test('a muted connection can be closed and does not block shutdown', () =>
   simulate({}, async (cluster) => {
     const [first, second] = [await cluster.connect(), await cluster.connect()];
     await createTopic(first, 'topic');
@@ -187,7 +187,7 @@ test('a connection that is held back can end, and the broker can stop', () =>
     assert.deepEqual(cluster.logged, []);
   }));
 
-test('changes of partitions beyond the quota are refused to clients that know of it, by name of each topic', () =>
+test('partition mutations above the quota return THROTTLING_QUOTA_EXCEEDED per topic', () =>
   simulate({ settings: ['controller.quota.window.num=2'] }, async (cluster) => {
     const client = await cluster.connect();
     await setQuota(cluster, 'controller_mutation_rate', 2);
@@ -200,7 +200,7 @@ test('changes of partitions beyond the quota are refused to clients that know of
     // The bucket held four tokens, and five were taken.
     assert.ok(answer.throttleTimeMs > 300 && answer.throttleTimeMs <= 500, `${answer.throttleTimeMs}`);
     const silentMs = await silence(cluster, client);
-    assert.ok(silentMs >= answer.throttleTimeMs - 50, `silent for ${silentMs} ms`);
+    assert.ok(silentMs >= answer.throttleTimeMs - 50, `muted for ${silentMs} ms`);
     await createTopic(client, 'b', 10);
     const more = await ask(client, createPartitionsRequest, createPartitionsResponse, {
       topics: [{ name: 'a', count: 7, assignments: null }],
@@ -214,11 +214,11 @@ test('changes of partitions beyond the quota are refused to clients that know of
     assert.equal(
       gone.responses[0]?.errorCode,
       ErrorCode.NONE,
-      'the debt was paid off while it was held back',
+      'the bucket refilled while the client was muted',
     );
   }));
 
-test('a topic that would be made because somebody asks for it is counted as well', () =>
+test('automatic topic creation counts towards the mutation quota', () =>
   simulate({ settings: ['controller.quota.window.num=1'] }, async (cluster) => {
     const client = await cluster.connect();
     await setQuota(cluster, 'controller_mutation_rate', 1);
@@ -233,7 +233,7 @@ test('a topic that would be made because somebody asks for it is counted as well
     assert.equal((await describe()).topics[0]?.errorCode, ErrorCode.NONE);
   }));
 
-test('older clients have their changes made and are held back', () =>
+test('mutations from older clients are applied and then throttled', () =>
   simulate({ settings: ['controller.quota.window.num=1'] }, async (cluster) => {
     const client = await cluster.connect();
     await setQuota(cluster, 'controller_mutation_rate', 1);
@@ -249,7 +249,7 @@ test('older clients have their changes made and are held back', () =>
     assert.ok(answer.throttleTimeMs > 8000 && answer.throttleTimeMs <= 9000, `${answer.throttleTimeMs}`);
   }));
 
-test('an address that connects too often is not served for a moment', () =>
+test('a connection above connection_creation_rate is not served', () =>
   simulate({ settings: ['quota.window.num=2'] }, async (cluster) => {
     await setQuota(cluster, 'connection_creation_rate', 2, { ip: null });
     const served = [await cluster.connect(), await cluster.connect()];

@@ -59,7 +59,7 @@ async function subscribe(client: SimulatedClient, name: string, configs: Readonl
     assert.equal(await setConfig(client, subscription(name), key, value), ErrorCode.NONE);
 }
 
-test('a client that no subscription matches is asked for nothing', () =>
+test('no metrics are requested from a client that matches no subscription', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     const nothing = await subscriptionsOf(client);
@@ -70,7 +70,7 @@ test('a client that no subscription matches is asked for nothing', () =>
     assert.deepEqual((await subscriptionsOf(client, nothing.clientInstanceId)).requestedMetrics, []);
   }));
 
-test('telemetry is offered while there is a subscription, and not before: every client that is offered it asks', () =>
+test('the telemetry APIs are advertised only while a subscription exists', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     const offered = async () => {
@@ -83,7 +83,7 @@ test('telemetry is offered while there is a subscription, and not before: every 
     assert.deepEqual(await offered(), [71, 72]);
   }));
 
-test('one that matches is told so at once, pushes, and what it pushed can be read', () =>
+test('a matching client gets the subscription immediately, and its pushed metrics can be read', () =>
   simulate({ brokers: 3 }, async (cluster) => {
     const client = await cluster.connect();
     await ask(client, apiVersionsRequest, apiVersionsResponse, {
@@ -116,7 +116,7 @@ test('one that matches is told so at once, pushes, and what it pushed can be rea
     assert.deepEqual(cluster.running.clientMetrics.read(cluster.now()), []);
   }));
 
-test('what must not be pushed is refused, and nothing of it is kept', () =>
+test('invalid pushes are rejected and not stored', () =>
   simulate({ settings: ['telemetry.max.bytes=100'] }, async (cluster) => {
     const client = await cluster.connect();
     await subscribe(client, 's', { metrics: '*', 'interval.ms': String(INTERVAL_MS) });
@@ -138,7 +138,7 @@ test('what must not be pushed is refused, and nothing of it is kept', () =>
     assert.equal(await push(client, asked, gauge, { terminating: true }), 'INVALID_REQUEST');
   }));
 
-test('a client that comes back over another connection may ask at once; over the same one it waits', () =>
+test('a repeated GetTelemetrySubscriptions is throttled, except on a new connection', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     await subscribe(client, 's', { metrics: '*' });
@@ -153,7 +153,7 @@ test('a client that comes back over another connection may ask at once; over the
     );
   }));
 
-test('subscriptions are listed, described and kept over a power cut; one without settings is gone', () =>
+test('subscriptions can be listed and described, survive a power failure, and vanish with their last config', () =>
   simulate({}, async (cluster) => {
     await subscribe(await cluster.connect(), 'a', { 'interval.ms': '200' });
     await subscribe(await cluster.connect(), 'b', { metrics: '*' });

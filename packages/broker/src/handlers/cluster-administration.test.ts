@@ -43,7 +43,7 @@ async function finalized(client: SimulatedClient) {
   return { levels: new Map(levels), epoch: finalizedFeaturesEpoch };
 }
 
-test('features: what is supported and what holds; a change is seen at once and kept over a power cut', () =>
+test('a feature level change is visible immediately and survives a power failure', () =>
   simulate({}, async (cluster) => {
     let client = await cluster.connect();
     const start = await finalized(client);
@@ -74,7 +74,7 @@ test('features: what is supported and what holds; a change is seen at once and k
     assert.ok(restarted.epoch >= after.epoch);
   }));
 
-test('a cluster of older levels gets the groups of both new protocols when these are raised', () =>
+test('raising group.version and share.version enables the consumer and share protocols', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     const set = async (maxVersionLevel: number, upgradeType: number): Promise<void> => {
@@ -101,7 +101,7 @@ test('a cluster of older levels gets the groups of both new protocols when these
     assert.deepEqual(await beats(), ['GROUP_ID_NOT_FOUND', 'GROUP_ID_NOT_FOUND']);
   }));
 
-test('features that begin at level 0 are not told to clients that would stop at them', () =>
+test('features with minimum level 0 are hidden from ApiVersions v3 and older', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     const supported = async (version: number) =>
@@ -118,7 +118,7 @@ test('features that begin at level 0 are not told to clients that would stop at 
     assert.deepEqual(await supported(3), ['metadata.version']);
   }));
 
-test('the first version of UpdateFeatures says with a flag that a level may fall, and lists what it set', () =>
+test('UpdateFeatures v0 requires allowDowngrade for a downgrade and returns per-feature results', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     const update = (allowDowngrade: boolean) =>
@@ -141,7 +141,7 @@ test('the first version of UpdateFeatures says with a flag that a level may fall
     );
   }));
 
-test('the quorum: the first broker leads, the others observe, all are caught up; each start has its epoch', () =>
+test('DescribeQuorum reports the first broker as leader, the others as observers, and a new epoch per restart', () =>
   simulate({ brokers: 3 }, async (cluster) => {
     const describe = async () => {
       const answer = await ask(await cluster.connect(2), describeQuorumRequest, describeQuorumResponse, {
@@ -170,7 +170,7 @@ test('the quorum: the first broker leads, the others observe, all are caught up;
     assert.equal((await describe()).partition.leaderEpoch, 2);
   }));
 
-test('the quorum keeps no other partition, and whoever asks for one gets no answer for any', () =>
+test('DescribeQuorum fails for all partitions if any other than the metadata partition is requested', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     for (const topics of [
@@ -183,7 +183,7 @@ test('the quorum keeps no other partition, and whoever asks for one gets no answ
     }
   }));
 
-test('a broker that runs cannot be unregistered, nor one that never was', () =>
+test('UnregisterBroker rejects running and unknown brokers', () =>
   simulate({ brokers: 2 }, async (cluster) => {
     const client = await cluster.connect();
     const unregister = async (brokerId: number) =>
@@ -194,7 +194,7 @@ test('a broker that runs cannot be unregistered, nor one that never was', () =>
     assert.equal(await unregister(99), 'BROKER_ID_NOT_REGISTERED');
   }));
 
-test('the log level can be seen and changed while the broker runs', () =>
+test('the log level can be read and changed at runtime', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     const logger = {

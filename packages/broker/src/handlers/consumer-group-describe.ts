@@ -7,7 +7,7 @@ import {
   type ConsumerGroupDescribeResponse,
 } from '@moldau/protocol/generated/consumer-group-describe.ts';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import { consumerGroupDescribe as guard } from './access/consumer-group-guards.ts';
+import { consumerGroupDescribeGuard } from './access/consumer-group-guards.ts';
 import { GROUP_OPERATIONS } from './authorized-operations.ts';
 import { isGroupProtocolEnabled } from './group-protocols.ts';
 import { defineApi } from './services.ts';
@@ -15,7 +15,7 @@ import { defineApi } from './services.ts';
 export const consumerGroupDescribe = defineApi<ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse>({
   request: consumerGroupDescribeRequest,
   response: consumerGroupDescribeResponse,
-  guard,
+guard: consumerGroupDescribeGuard,
   pieces: {
     levels: [{ asked: 'groupIds', answered: 'groups', by: [] }],
     size: 100,

@@ -8,7 +8,7 @@ import {
 } from '@moldau/protocol/generated/consumer-group-heartbeat.ts';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { AclOperation, ResourceType } from '../image/acl-binding.ts';
-import { consumerGroupHeartbeat as guard } from './access/consumer-group-guards.ts';
+import { consumerGroupHeartbeatGuard } from './access/consumer-group-guards.ts';
 import { isGroupProtocolEnabled } from './group-protocols.ts';
 import { defineApi } from './services.ts';
 
@@ -19,7 +19,7 @@ export const consumerGroupHeartbeat = defineApi<
   request: consumerGroupHeartbeatRequest,
   response: consumerGroupHeartbeatResponse,
   tooLong: newConsumerGroupHeartbeatResponse,
-  guard,
+guard: consumerGroupHeartbeatGuard,
   handle(services, context, request) {
     const { access, groups, turns } = services;
     if (!isGroupProtocolEnabled(services, 'consumer'))

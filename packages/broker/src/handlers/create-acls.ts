@@ -7,7 +7,7 @@ import {
   type CreateAclsRequest,
   type CreateAclsResponse,
 } from '@moldau/protocol/generated/create-acls.ts';
-import { createAcls as decide } from '../security/acls/alter-acls.ts';
+import { createAcls as decideCreateAcls } from '../security/acls/alter-acls.ts';
 import type { Outcome } from '../settings/outcome.ts';
 import { mayAlterAcls } from './acls-allowed.ts';
 import { propose } from './propose.ts';
@@ -33,7 +33,7 @@ export const createAcls = defineApi<CreateAclsRequest, CreateAclsResponse>({
       });
     const refused = mayAlterAcls(services, context);
     if (refused !== undefined) return results(bindings.map(() => refused));
-    const { answer, failure } = await propose(services, (image) => decide(image, bindings));
+    const { answer, failure } = await propose(services, (image) => decideCreateAcls(image, bindings));
     return results(answer ?? bindings.map(() => failure));
   },
 });

@@ -8,7 +8,7 @@ import {
 } from '@moldau/protocol/generated/create-partitions.ts';
 import { addedPartitions, addPartitions } from '../metadata/add-partitions.ts';
 import { tooManyPartitions } from '../metadata/partition-limits.ts';
-import { createPartitions as guard } from './access/topic-guards.ts';
+import { createPartitionsGuard } from './access/topic-guards.ts';
 import { propose } from './propose.ts';
 import { defineApi } from './services.ts';
 
@@ -18,7 +18,7 @@ const STRICT_QUOTA_VERSION = 3;
 export const createPartitions = defineApi<CreatePartitionsRequest, CreatePartitionsResponse>({
   request: createPartitionsRequest,
   response: createPartitionsResponse,
-  guard,
+guard: createPartitionsGuard,
   pieces: {
     levels: [{ asked: 'topics', answered: 'results', by: ['name'] }],
     size: 50,

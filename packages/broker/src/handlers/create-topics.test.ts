@@ -40,7 +40,7 @@ async function addPartitions(client: SimulatedClient, name: string, count: numbe
   ).results[0]!;
 }
 
-test('a topic that was made is told with its id, size and settings; it is there after a power cut', () =>
+test('CreateTopics returns the topic ID, partition count and configs, and the topic survives a power failure', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     const [made] = await create(client, [
@@ -64,7 +64,7 @@ test('a topic that was made is told with its id, size and settings; it is there 
     assert.deepEqual([found.topicId, found.partitions.length], [made!.topicId, 3]);
   }));
 
-test('the defaults of the broker stand in where the request says -1', () =>
+test('-1 selects the broker defaults', () =>
   simulate({ settings: ['num.partitions=4'] }, async (cluster) => {
     const [made] = await create(await cluster.connect(), [
       { name: 'topic', numPartitions: -1, replicationFactor: -1 },
@@ -72,7 +72,7 @@ test('the defaults of the broker stand in where the request says -1', () =>
     assert.deepEqual([made!.errorCode, made!.numPartitions, made!.replicationFactor], [ErrorCode.NONE, 4, 1]);
   }));
 
-test('what cannot be made is refused with a reason, and leaves the others of the request alone', () =>
+test('an invalid topic is rejected with a message and does not affect the others in the request', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'there');
@@ -112,7 +112,7 @@ test('what cannot be made is refused with a reason, and leaves the others of the
     );
   }));
 
-test('validate-only says what would happen and makes nothing', () =>
+test('validateOnly reports the result and creates nothing', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     const [made] = await create(client, [{ name: 'topic', ...plain }], true);
@@ -124,7 +124,7 @@ test('validate-only says what would happen and makes nothing', () =>
     assert.equal((await describeTopic(client, 'topic')).errorCode, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
   }));
 
-test('partitions only ever grow, and the new ones take records', () =>
+test('CreatePartitions can only increase the count, and new partitions accept records', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'topic', 2);
@@ -145,7 +145,7 @@ test('partitions only ever grow, and the new ones take records', () =>
     );
   }));
 
-test('a topic made again under its name has a new id and none of the old records, after a power cut too', () =>
+test('a recreated topic has a new ID and none of the old records, even after a power failure', () =>
   simulate({}, async (cluster) => {
     let client = await cluster.connect();
     const first = await createTopic(client, 'topic');
@@ -167,7 +167,7 @@ test('a topic made again under its name has a new id and none of the old records
     }
   }));
 
-test('a topic whose deletion was interrupted by a power cut is gone from the disk after the next start', async () => {
+test('a topic deletion interrupted by a power failure is completed at the next startup', async () => {
   let interrupted = 0;
   for (let seed = 1; seed <= 30; seed++) {
     await simulate({ seed }, async (cluster) => {
@@ -185,10 +185,10 @@ test('a topic whose deletion was interrupted by a power cut is gone from the dis
       if (!known) interrupted += 1;
     });
   }
-  assert.ok(interrupted > 3 && interrupted < 30, `${interrupted} of 30 deletions had been decided`);
+  assert.ok(interrupted > 3 && interrupted < 30, `${interrupted} of 30 deletions had been committed`);
 });
 
-test('topics are deleted by name or id; unknown ones have their errors', () =>
+test('DeleteTopics accepts names and IDs, and reports unknown ones', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     const { topicId } = await createTopic(client, 'a');
@@ -209,7 +209,7 @@ test('topics are deleted by name or id; unknown ones have their errors', () =>
     assert.equal(await deleteTopic(client, 'a'), ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
   }));
 
-test('a broker that does not delete topics says so', () =>
+test('DeleteTopics fails if delete.topic.enable is false', () =>
   simulate({ settings: ['delete.topic.enable=false'] }, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'topic');

@@ -10,9 +10,9 @@ import {
   type CreateTopicsRequest,
   type CreateTopicsResponse,
 } from '@moldau/protocol/generated/create-topics.ts';
-import { askedPartitions, createTopics as decide, type CreatedTopic } from '../metadata/create-topics.ts';
+import { askedPartitions, createTopics as decideCreateTopics, type CreatedTopic } from '../metadata/create-topics.ts';
 import { tooManyPartitions } from '../metadata/partition-limits.ts';
-import { createTopics as guard } from './access/topic-guards.ts';
+import { createTopicsGuard } from './access/topic-guards.ts';
 import { propose } from './propose.ts';
 import { defineApi } from './services.ts';
 
@@ -22,7 +22,7 @@ const STRICT_QUOTA_VERSION = 6;
 export const createTopics = defineApi<CreateTopicsRequest, CreateTopicsResponse>({
   request: createTopicsRequest,
   response: createTopicsResponse,
-  guard,
+guard: createTopicsGuard,
   pieces: {
     levels: [{ asked: 'topics', answered: 'topics', by: ['name'] }],
     size: 50,
@@ -44,7 +44,7 @@ export const createTopics = defineApi<CreateTopicsRequest, CreateTopicsResponse>
     const { settings, random } = services;
     const quota = services.mutationQuotas.for(context, context.apiVersion >= STRICT_QUOTA_VERSION);
     const { answer, failure } = await propose(services, (image) =>
-      decide(image, request.topics, { settings, random, validateOnly: request.validateOnly, quota }),
+      decideCreateTopics(image, request.topics, { settings, random, validateOnly: request.validateOnly, quota }),
     );
     if (quota !== undefined) context.throttle(quota.throttleMs);
     const topics = answer ?? request.topics.map(({ name }) => ({ name, ...failure }));

@@ -8,29 +8,29 @@ import { batchOf } from '../testing/batches.ts';
 import { createTopic, fetch, produce, readAll } from '../testing/calls.ts';
 import { simulate } from '../testing/simulated-cluster.ts';
 
-test('a partition whose files are missing is answered KAFKA_STORAGE_ERROR, the others are served', () =>
+test('a partition with missing files returns KAFKA_STORAGE_ERROR while other partitions are served', () =>
   simulate({}, async (cluster) => {
     let client = await cluster.connect();
-    for (const topic of ['damaged', 'whole']) {
+    for (const topic of ['corrupt', 'intact']) {
       await createTopic(client, topic);
       await produce(client, topic, batchOf(['first']));
     }
     await cluster.stop();
     await cluster.start();
     client = await cluster.connect();
-    for (const topic of ['damaged', 'whole']) await produce(client, topic, batchOf(['second']));
+    for (const topic of ['corrupt', 'intact']) await produce(client, topic, batchOf(['second']));
     cluster.processCrash();
-    await cluster.disk.removeTree('/data/logs/damaged-0');
+    await cluster.disk.removeTree('/data/logs/corrupt-0');
     await cluster.start();
     client = await cluster.connect();
 
     assert.equal(
-      (await produce(client, 'damaged', batchOf(['third']))).errorCode,
+      (await produce(client, 'corrupt', batchOf(['third']))).errorCode,
       ErrorCode.KAFKA_STORAGE_ERROR,
     );
-    assert.equal((await fetch(client, 'damaged', 0)).errorCode, ErrorCode.KAFKA_STORAGE_ERROR);
+    assert.equal((await fetch(client, 'corrupt', 0)).errorCode, ErrorCode.KAFKA_STORAGE_ERROR);
     const asked = [
-      { name: 'damaged', partitions: [{ partitionIndex: 0, timestamp: -1, currentLeaderEpoch: -1 }] },
+      { name: 'corrupt', partitions: [{ partitionIndex: 0, timestamp: -1, currentLeaderEpoch: -1 }] },
     ];
     const listed = await ask(
       client,
@@ -44,11 +44,11 @@ test('a partition whose files are missing is answered KAFKA_STORAGE_ERROR, the o
     const offline = metadata.topics.map(
       ({ name, partitions }) => [name!, partitions[0]!.offlineReplicas] as const,
     );
-    assert.deepEqual(Object.fromEntries(offline), { damaged: [0], whole: [] });
+    assert.deepEqual(Object.fromEntries(offline), { corrupt: [0], intact: [] });
 
-    assert.equal((await produce(client, 'whole', batchOf(['third']))).errorCode, ErrorCode.NONE);
+    assert.equal((await produce(client, 'intact', batchOf(['third']))).errorCode, ErrorCode.NONE);
     assert.deepEqual(
-      (await readAll(client, 'whole')).map(({ value }) => value),
+      (await readAll(client, 'intact')).map(({ value }) => value),
       ['first', 'second', 'third'],
     );
   }));

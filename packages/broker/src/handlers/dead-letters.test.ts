@@ -47,7 +47,7 @@ async function withJobs(
   return { client, member };
 }
 
-test('what a share group rejects, or was given too often, is in its dead-letter topic', () =>
+test('rejected records and records over the delivery limit go to the dead-letter topic', () =>
   simulate({}, async (cluster) => {
     const { client, member } = await withJobs(cluster);
     await createTopic(client, LETTERS);
@@ -64,10 +64,10 @@ test('what a share group rejects, or was given too often, is in its dead-letter 
     await member.acknowledge(said('3 3 2'));
     const exhausted = '- jobs-0 3 group x2: Offset delivery count exceeded the threshold.';
     assert.deepEqual(await letters(client), [...rejected, exhausted]);
-    assert.equal(await member.take(), '', 'nobody gets them again');
+    assert.equal(await member.take(), '', 'the records are not redelivered');
   }));
 
-test('a topic that takes no dead letters, or is not there, is told, and holds up nobody', () =>
+test('a missing or disabled dead-letter topic is logged and does not block acknowledgements', () =>
   simulate({}, async (cluster) => {
     const { client, member } = await withJobs(cluster);
     const reject = async (offset: number): Promise<string> => {
@@ -76,7 +76,7 @@ test('a topic that takes no dead letters, or is not there, is told, and holds up
       assert.equal(responses[0]?.partitions[0]?.errorCode, 0);
       return cluster.logged.slice(before).join('\n');
     };
-    assert.match(await reject(0), /there is no topic dlq\.jobs/);
+    assert.match(await reject(0), /topic dlq\.jobs does not exist/);
     await createTopic(client, LETTERS);
     assert.match(await reject(1), /does not have errors\.deadletterqueue\.group\.enable=true/);
     await setConfig(client, GROUP, 'errors.deadletterqueue.topic.name', 'jobs');
@@ -86,7 +86,7 @@ test('a topic that takes no dead letters, or is not there, is told, and holds up
     assert.deepEqual(await letters(client), []);
   }));
 
-test('a missing topic is made where the broker may do so', () =>
+test('a missing dead-letter topic is created if auto-creation is enabled', () =>
   simulate({ settings: ['errors.deadletterqueue.auto.create.topics.enable=true'] }, async (cluster) => {
     const { client, member } = await withJobs(cluster);
     await member.acknowledge(said('0 0 3'));

@@ -58,7 +58,7 @@ const byToken = async (cluster: SimulatedCluster, tokenId: string, hmac: Uint8Ar
   return { client, ...(await logInByScram(client, tokenId, password, ',tokenauth=true')) };
 };
 
-test('a token lets in its owner until it is over, and gives no further token', () =>
+test('a token authenticates its owner until it expires, and cannot create another token', () =>
   simulate({ settings: SETTINGS }, async (cluster) => {
     const al = await as(cluster, 'al');
     const token = await create(al);
@@ -76,7 +76,7 @@ test('a token lets in its owner until it is over, and gives no further token', (
     );
     await cluster.stop();
     await cluster.start();
-    assert.equal((await byToken(cluster, token.tokenId, token.hmac)).errorCode, 0, 'it outlives the broker');
+    assert.equal((await byToken(cluster, token.tokenId, token.hmac)).errorCode, 0, 'the token survives a restart');
     assert.equal((await expire(await as(cluster, 'al'), token.hmac)).errorCode, 0);
     assert.equal(
       errorName((await byToken(cluster, token.tokenId, token.hmac)).errorCode),
@@ -84,7 +84,7 @@ test('a token lets in its owner until it is over, and gives no further token', (
     );
   }));
 
-test('who has not logged in gets none, and for others only who may', () =>
+test('creating a token requires authentication, and an ACL if it is for another user', () =>
   simulate({ settings: SETTINGS }, async (cluster) => {
     const { errorCode, issueTimestampMs } = await create(await cluster.connect());
     assert.deepEqual([errorName(errorCode), issueTimestampMs], ['DELEGATION_TOKEN_REQUEST_NOT_ALLOWED', -1]);
@@ -112,7 +112,7 @@ test('who has not logged in gets none, and for others only who may', () =>
     assert.deepEqual(cluster.logged, []);
   }));
 
-test('without a key for their secrets there are none', () =>
+test('the token APIs are disabled without delegation.token.secret.key', () =>
   simulate({ settings: SETTINGS.slice(0, -1) }, async (cluster) => {
     const al = await as(cluster, 'al');
     for (const { errorCode } of [await create(al), await describe(al), await renew(al, Buffer.alloc(64))])

@@ -9,7 +9,7 @@ import {
   type DeleteAclsResponse,
 } from '@moldau/protocol/generated/delete-acls.ts';
 import type { AclFilter } from '../security/acls/acl-filter.ts';
-import { deleteAcls as decide, type DeletedAcls } from '../security/acls/alter-acls.ts';
+import { deleteAcls as decideDeleteAcls, type DeletedAcls } from '../security/acls/alter-acls.ts';
 import { mayAlterAcls } from './acls-allowed.ts';
 import { propose } from './propose.ts';
 import { defineApi } from './services.ts';
@@ -32,7 +32,7 @@ export const deleteAcls = defineApi<DeleteAclsRequest, DeleteAclsResponse>({
       });
     const refused = mayAlterAcls(services, context);
     if (refused !== undefined) return results(filters.map(() => ({ ...refused, deleted: [] })));
-    const { answer, failure } = await propose(services, (image) => decide(image, filters));
+    const { answer, failure } = await propose(services, (image) => decideDeleteAcls(image, filters));
     return results(answer ?? filters.map(() => ({ ...failure, deleted: [] })));
   },
 });

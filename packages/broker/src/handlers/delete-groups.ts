@@ -4,13 +4,13 @@ import {
   type DeleteGroupsRequest,
   type DeleteGroupsResponse,
 } from '@moldau/protocol/generated/delete-groups.ts';
-import { deleteGroups as guard } from './access/group-guards.ts';
+import { deleteGroupsGuard } from './access/group-guards.ts';
 import { defineApi } from './services.ts';
 
 export const deleteGroups = defineApi<DeleteGroupsRequest, DeleteGroupsResponse>({
   request: deleteGroupsRequest,
   response: deleteGroupsResponse,
-  guard,
+guard: deleteGroupsGuard,
   pieces: {
     levels: [{ asked: 'groupsNames', answered: 'results', by: [] }],
     size: 100,

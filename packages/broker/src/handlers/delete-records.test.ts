@@ -15,7 +15,7 @@ async function deleteBefore(client: SimulatedClient, offset: number, topic = 'to
   return [errorCode, lowWatermark];
 }
 
-test('the start moves up, never down, and stays there through a power cut; a consumer below it is out of range', () =>
+test('the log start offset only advances, survives a power failure, and makes lower offsets out of range', () =>
   simulate({}, async (cluster) => {
     let client = await cluster.connect();
     await createTopic(client, 'topic');
@@ -38,7 +38,7 @@ test('the start moves up, never down, and stays there through a power cut; a con
     assert.equal((await produce(client, 'topic', batchOf(['e']))).baseOffset, 4);
   }));
 
-test('the start may lie within a batch', () =>
+test('the log start offset may fall inside a batch', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'topic');
@@ -49,7 +49,7 @@ test('the start may lie within a batch', () =>
     assert.ok((await fetch(client, 'topic', 1)).records!.length > 0);
   }));
 
-test('offsets beyond the end, unknown partitions and topics that only compact are refused', () =>
+test('rejects offsets beyond the high watermark, unknown partitions and compact-only topics', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'topic');

@@ -11,7 +11,7 @@ import {
   type DeleteRecordsResponse,
 } from '@moldau/protocol/generated/delete-records.ts';
 import { LogError } from '../log/partition-log.ts';
-import { deleteRecords as guard } from './access/topic-guards.ts';
+import { deleteRecordsGuard } from './access/topic-guards.ts';
 import { ledPartition } from './led-partition.ts';
 import { defineApi, type Services } from './services.ts';
 
@@ -21,7 +21,7 @@ const HIGH_WATERMARK = -1;
 export const deleteRecords = defineApi<DeleteRecordsRequest, DeleteRecordsResponse>({
   request: deleteRecordsRequest,
   response: deleteRecordsResponse,
-  guard,
+guard: deleteRecordsGuard,
   pieces: {
     levels: [
       { asked: 'topics', answered: 'topics', by: ['name'] },
@@ -62,7 +62,7 @@ async function deleteBefore(
     return newDeleteRecordsPartitionResult({ partitionIndex, lowWatermark: partition.logStartOffset });
   } catch (error) {
     if (!(error instanceof LogError)) throw error;
-    services.logger.error({ topic, partition: partitionIndex, err: error }, 'records could not be deleted');
+    services.logger.error({ event: 'partition.delete_records_failed', topic, partition: partitionIndex, err: error }, 'failed to delete records');
     return failed(ErrorCode.KAFKA_STORAGE_ERROR);
   }
 }

@@ -7,8 +7,8 @@ import {
   type DeleteTopicsRequest,
   type DeleteTopicsResponse,
 } from '@moldau/protocol/generated/delete-topics.ts';
-import { deleteTopics as decide, type TopicToDelete } from '../metadata/delete-topics.ts';
-import { deleteTopics as guard } from './access/topic-guards.ts';
+import { deleteTopics as decideDeleteTopics, type TopicToDelete } from '../metadata/delete-topics.ts';
+import { deleteTopicsGuard } from './access/topic-guards.ts';
 import { propose } from './propose.ts';
 import { defineApi } from './services.ts';
 
@@ -20,7 +20,7 @@ const STRICT_QUOTA_VERSION = 5;
 export const deleteTopics = defineApi<DeleteTopicsRequest, DeleteTopicsResponse>({
   request: deleteTopicsRequest,
   response: deleteTopicsResponse,
-  guard,
+guard: deleteTopicsGuard,
   pieces: [
     {
       levels: [{ asked: 'topics', answered: 'responses', by: ['name', 'topicId'] }],
@@ -39,7 +39,7 @@ export const deleteTopics = defineApi<DeleteTopicsRequest, DeleteTopicsResponse>
         : request.topicNames.map((name) => ({ name, topicId: null }));
     const { settings } = services;
     const quota = services.mutationQuotas.for(context, context.apiVersion >= STRICT_QUOTA_VERSION);
-    const { answer, failure } = await propose(services, (image) => decide(image, asked, { settings, quota }));
+    const { answer, failure } = await propose(services, (image) => decideDeleteTopics(image, asked, { settings, quota }));
     if (quota !== undefined) context.throttle(quota.throttleMs);
     const results = answer ?? asked.map((topic) => ({ ...topic, ...failure }));
     return newDeleteTopicsResponse({

@@ -8,17 +8,17 @@ import {
   type DescribeClientQuotasRequest,
   type DescribeClientQuotasResponse,
 } from '@moldau/protocol/generated/describe-client-quotas.ts';
-import { describeClientQuotas as describe } from '../security/quotas/describe-client-quotas.ts';
-import { describeClientQuotas as guard } from './access/cluster-guards.ts';
+import { describeClientQuotas as findClientQuotas } from '../security/quotas/describe-client-quotas.ts';
+import { describeClientQuotasGuard } from './access/cluster-guards.ts';
 import { defineApi } from './services.ts';
 
 export const describeClientQuotas = defineApi<DescribeClientQuotasRequest, DescribeClientQuotasResponse>({
   request: describeClientQuotasRequest,
   response: describeClientQuotasResponse,
   tooLong: newDescribeClientQuotasResponse,
-  guard,
+guard: describeClientQuotasGuard,
   handle(services, _context, request) {
-    const found = describe(services.metadata.image, request.components, request.strict);
+    const found = findClientQuotas(services.metadata.image, request.components, request.strict);
     if ('errorCode' in found)
       return newDescribeClientQuotasResponse({
         errorCode: found.errorCode,

@@ -10,7 +10,7 @@ import {
   type DescribeClusterResponse,
 } from '@moldau/protocol/generated/describe-cluster.ts';
 import { reachedBrokers } from '../image/broker-endpoint.ts';
-import { describeCluster as guard } from './access/cluster-guards.ts';
+import { describeClusterGuard } from './access/cluster-guards.ts';
 import { CLUSTER_OPERATIONS } from './authorized-operations.ts';
 import { controllerOf } from './metadata.ts';
 import { defineApi } from './services.ts';
@@ -21,7 +21,7 @@ const CONTROLLER_ENDPOINTS = 2;
 export const describeCluster = defineApi<DescribeClusterRequest, DescribeClusterResponse>({
   request: describeClusterRequest,
   response: describeClusterResponse,
-  guard,
+guard: describeClusterGuard,
   handle(services, context, request) {
     if (request.endpointType !== BROKER_ENDPOINTS) {
       const known = request.endpointType === CONTROLLER_ENDPOINTS;

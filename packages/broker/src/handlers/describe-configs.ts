@@ -13,12 +13,12 @@ import {
 } from '@moldau/protocol/generated/describe-configs.ts';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
-  describeConfigs as describe,
+  describeConfigs as describeResourceConfigs,
   type DescribedConfig,
   type DescribedResource,
 } from '../settings/describe-configs.ts';
 import { refusal } from '../settings/outcome.ts';
-import { describeConfigs as guard } from './access/config-guards.ts';
+import { describeConfigsGuard } from './access/config-guards.ts';
 import { lengthRefusal } from './as-a-whole.ts';
 import { defineApi, type Services } from './services.ts';
 
@@ -28,7 +28,7 @@ const FIXED_CONFIG_SIZE = 10;
 export const describeConfigs = defineApi<DescribeConfigsRequest, DescribeConfigsResponse>({
   request: describeConfigsRequest,
   response: describeConfigsResponse,
-  guard,
+guard: describeConfigsGuard,
   async handle(services, { connection }, request) {
     const { settings, brokerId, turns } = services;
     const context = { settings, brokerId, logLevel: services.logger.level, facts: factsOf(services) };
@@ -43,7 +43,7 @@ export const describeConfigs = defineApi<DescribeConfigsRequest, DescribeConfigs
       const refused = room > 0 ? lengthRefusal({ configurationKeys }) : NO_ROOM;
       const described: DescribedResource =
         refused === undefined
-          ? describe(services.metadata.image, asked, context)
+          ? describeResourceConfigs(services.metadata.image, asked, context)
           : { ...refused, configs: [] };
       const configs = described.configs.map((config) => resultOf(config, request));
       const { errorCode, errorMessage } = described;
@@ -59,7 +59,7 @@ export const describeConfigs = defineApi<DescribeConfigsRequest, DescribeConfigs
 
 const NO_ROOM = refusal(
   ErrorCode.POLICY_VIOLATION,
-  'The answer has reached moldau.max.described.config.bytes: ask for fewer resources at a time, or without documentation.',
+  'The response has reached moldau.max.described.config.bytes. Request fewer resources at a ' + 'time, or omit the documentation.',
 );
 
 /** Returns the approximate size of the config in the response. */

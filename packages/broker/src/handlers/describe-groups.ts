@@ -5,14 +5,14 @@ import {
   type DescribeGroupsResponse,
 } from '@moldau/protocol/generated/describe-groups.ts';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import { describeGroups as guard } from './access/group-guards.ts';
+import { describeGroupsGuard } from './access/group-guards.ts';
 import { GROUP_OPERATIONS } from './authorized-operations.ts';
 import { defineApi } from './services.ts';
 
 export const describeGroups = defineApi<DescribeGroupsRequest, DescribeGroupsResponse>({
   request: describeGroupsRequest,
   response: describeGroupsResponse,
-  guard,
+guard: describeGroupsGuard,
   pieces: {
     levels: [{ asked: 'groups', answered: 'groups', by: [] }],
     size: 100,

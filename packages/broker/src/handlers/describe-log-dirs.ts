@@ -10,13 +10,13 @@ import {
   type DescribeLogDirsResponse,
 } from '@moldau/protocol/generated/describe-log-dirs.ts';
 import { DiskError } from '@moldau/runtime';
-import { describeLogDirs as guard } from './access/cluster-guards.ts';
+import { describeLogDirsGuard } from './access/cluster-guards.ts';
 import { defineApi, type Services } from './services.ts';
 
 export const describeLogDirs = defineApi<DescribeLogDirsRequest, DescribeLogDirsResponse>({
   request: describeLogDirsRequest,
   response: describeLogDirsResponse,
-  guard,
+guard: describeLogDirsGuard,
   async handle(services, { connection }, { topics }) {
     const wanted = topics === null ? undefined : new Map<string, ReadonlySet<number>>();
     for (const { topic, partitions } of topics ?? []) {
@@ -50,7 +50,7 @@ async function spaceOf({ logs, logger }: Services): Promise<{ free: number; tota
     return await logs.space();
   } catch (error) {
     if (!(error instanceof DiskError)) throw error;
-    logger.error({ err: error }, 'the space of the log directory could not be read');
+    logger.error({ event: 'storage.disk_space_unavailable', err: error }, 'failed to read the disk space of the log directory');
     return undefined;
   }
 }

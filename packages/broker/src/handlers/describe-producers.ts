@@ -20,7 +20,7 @@ import {
 } from '@moldau/protocol/generated/describe-producers.ts';
 import { PeerError } from '../peers/peers.ts';
 import { BROKER_PRINCIPAL } from '../security/acls/access.ts';
-import { describeProducers as guard } from './access/topic-guards.ts';
+import { describeProducersGuard } from './access/topic-guards.ts';
 import { defineApi, type Services } from './services.ts';
 
 const API = { request: describeProducersRequest, response: describeProducersResponse };
@@ -28,7 +28,7 @@ const NO_LEADER = -1;
 
 export const describeProducers = defineApi<DescribeProducersRequest, DescribeProducersResponse>({
   ...API,
-  guard,
+guard: describeProducersGuard,
   pieces: {
     levels: [
       { asked: 'topics', answered: 'topics', by: ['name'] },

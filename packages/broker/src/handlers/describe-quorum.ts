@@ -16,7 +16,7 @@ import {
 } from '@moldau/protocol/generated/describe-quorum.ts';
 import type { MetadataImage } from '../image/image.ts';
 import { METADATA_TOPIC } from '../settings/internal-topics.ts';
-import { describeQuorum as guard } from './access/cluster-guards.ts';
+import { describeQuorumGuard } from './access/cluster-guards.ts';
 import { controllerOf } from './metadata.ts';
 import { defineApi, type Services } from './services.ts';
 
@@ -28,7 +28,7 @@ const NOT_HOSTED = 'This server does not host this topic-partition.';
 export const describeQuorum = defineApi<DescribeQuorumRequest, DescribeQuorumResponse>({
   request: describeQuorumRequest,
   response: describeQuorumResponse,
-  guard,
+guard: describeQuorumGuard,
   async handle(services, { apiVersion, connection }, { topics: asked }) {
     const message = apiVersion >= FIRST_WITH_NODES ? { errorMessage: '' } : {};
     // As in Kafka, a request for anything but the metadata partition fails for all partitions.

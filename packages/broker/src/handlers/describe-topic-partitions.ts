@@ -13,7 +13,7 @@ import {
 import { uuidFromString } from '@moldau/protocol';
 import type { TopicImage } from '../image/image.ts';
 import { topicNameProblem } from '../image/topic-rules.ts';
-import { describeTopicPartitions as guard } from './access/topic-guards.ts';
+import { describeTopicPartitionsGuard } from './access/topic-guards.ts';
 import { TOPIC_OPERATIONS } from './authorized-operations.ts';
 import { offlineReplicas } from './metadata.ts';
 import { defineApi, type Services } from './services.ts';
@@ -24,7 +24,7 @@ export const describeTopicPartitions = defineApi<
 >({
   request: describeTopicPartitionsRequest,
   response: describeTopicPartitionsResponse,
-  guard,
+guard: describeTopicPartitionsGuard,
   async handle(services, { connection }, request) {
     const { topics } = services.metadata.image;
     const cursor = request.cursor;

@@ -4,13 +4,13 @@ import {
   type DescribeTransactionsRequest,
   type DescribeTransactionsResponse,
 } from '@moldau/protocol/generated/describe-transactions.ts';
-import { describeTransactions as guard } from './access/transaction-guards.ts';
+import { describeTransactionsGuard } from './access/transaction-guards.ts';
 import { defineApi } from './services.ts';
 
 export const describeTransactions = defineApi<DescribeTransactionsRequest, DescribeTransactionsResponse>({
   request: describeTransactionsRequest,
   response: describeTransactionsResponse,
-  guard,
+guard: describeTransactionsGuard,
   pieces: {
     levels: [{ asked: 'transactionalIds', answered: 'transactionStates', by: [] }],
     size: 100,

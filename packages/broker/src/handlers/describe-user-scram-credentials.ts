@@ -8,8 +8,20 @@ import {
   type DescribeUserScramCredentialsResponse,
 } from '@moldau/protocol/generated/describe-user-scram-credentials.ts';
 import { describeCredentials } from '../security/scram/describe-credentials.ts';
-import { describeUserScramCredentials as guard } from './access/cluster-guards.ts';
+import { AclOperation } from '../image/acl-binding.ts';
+import { needs, REFUSED } from './access/cluster-guards.ts';
 import { defineApi } from './services.ts';
+
+const describeUserScramCredentialsGuard = needs<
+  DescribeUserScramCredentialsRequest,
+  DescribeUserScramCredentialsResponse
+>(AclOperation.DESCRIBE, () =>
+  newDescribeUserScramCredentialsResponse({
+    ...REFUSED,
+// Kafka repeats the error in a result with an empty user name.
+results: [newDescribeUserScramCredentialsResult({ errorCode: REFUSED.errorCode })],
+  }),
+);
 
 export const describeUserScramCredentials = defineApi<
   DescribeUserScramCredentialsRequest,
@@ -17,7 +29,7 @@ export const describeUserScramCredentials = defineApi<
 >({
   request: describeUserScramCredentialsRequest,
   response: describeUserScramCredentialsResponse,
-  guard,
+guard: describeUserScramCredentialsGuard,
   pieces: {
     levels: [{ asked: 'users', answered: 'results', by: ['name'] }],
     size: 500,

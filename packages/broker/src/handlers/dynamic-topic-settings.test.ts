@@ -46,7 +46,7 @@ test('min.insync.replicas', () =>
     assert.equal(await all(), ErrorCode.NOT_ENOUGH_REPLICAS);
   }));
 
-test('cleanup.policy: a topic that becomes compacted takes only records with keys', () =>
+test('cleanup.policy: a topic that becomes compacted requires keys', () =>
   withTopic(async (client) => {
     const keyless = async () => (await produce(client, 'topic', batchOf(['v']))).errorCode;
     assert.equal(await keyless(), ErrorCode.NONE);
@@ -60,7 +60,7 @@ for (const [name, resource] of [
   ['retention.ms', TOPIC],
   ['log.retention.ms', ALL_BROKERS],
 ] as const)
-  test(`${name}: what is too old by the new measure goes`, () =>
+  test(`${name}: records older than the new retention are deleted`, () =>
     withTopic(async (client, cluster) => {
       await set(client, 'segment.ms', '1000');
       await produce(client, 'topic', recordOfNow(cluster, 'old'));
@@ -73,7 +73,7 @@ for (const [name, resource] of [
       assert.deepEqual(await values(client), ['new']);
     }));
 
-test('segment.bytes and retention.bytes: smaller segments from now on, and the oldest of them go', () =>
+test('segment.bytes and retention.bytes: new segments are smaller and the oldest are deleted', () =>
   withTopic(async (client, cluster) => {
     const write = async (count: number) => {
       for (let i = 0; i < count; i++)
@@ -90,7 +90,7 @@ test('segment.bytes and retention.bytes: smaller segments from now on, and the o
     assert.ok((await values(client)).length < 3, `${(await values(client)).length} records are left`);
   }));
 
-test('compression.type: batches are stored as the topic says', () =>
+test('compression.type: batches are stored with the configured codec', () =>
   withTopic(async (client) => {
     const stored = async (): Promise<number> => {
       const { baseOffset } = await produce(client, 'topic', batchOf(['v'.repeat(1000)]));

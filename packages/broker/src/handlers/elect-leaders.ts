@@ -8,8 +8,8 @@ import {
   type ElectLeadersRequest,
   type ElectLeadersResponse,
 } from '@moldau/protocol/generated/elect-leaders.ts';
-import { ElectionType, electLeaders as decide } from '../metadata/elect-leaders.ts';
-import { electLeaders as guard } from './access/cluster-guards.ts';
+import { ElectionType, electLeaders as decideElectLeaders } from '../metadata/elect-leaders.ts';
+import { electLeadersGuard } from './access/cluster-guards.ts';
 import { refusal, type Outcome } from '../settings/outcome.ts';
 import { propose } from './propose.ts';
 import { defineApi } from './services.ts';
@@ -20,7 +20,7 @@ const FIRST_WITH_ERROR = 1;
 export const electLeaders = defineApi<ElectLeadersRequest, ElectLeadersResponse>({
   request: electLeadersRequest,
   response: electLeadersResponse,
-  guard,
+guard: electLeadersGuard,
   pieces: {
     levels: [
       { asked: 'topicPartitions', answered: 'replicaElectionResults', by: ['topic'] },
@@ -43,7 +43,7 @@ export const electLeaders = defineApi<ElectLeadersRequest, ElectLeadersResponse>
     if (electionType !== ElectionType.PREFERRED && electionType !== ElectionType.UNCLEAN) {
       return answeredAlike(refusal(ErrorCode.INVALID_REQUEST, `Unknown election type ${electionType}`));
     }
-    const { answer, failure } = await propose(services, (image) => decide(image, request));
+    const { answer, failure } = await propose(services, (image) => decideElectLeaders(image, request));
     if (failure !== undefined) return answeredAlike(failure);
     return newElectLeadersResponse({
       replicaElectionResults: answer.map(({ topic, partitionResult }) =>

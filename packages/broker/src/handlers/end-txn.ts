@@ -4,12 +4,12 @@ import {
   type EndTxnRequest,
   type EndTxnResponse,
 } from '@moldau/protocol/generated/end-txn.ts';
-import { endTxn as guard } from './access/transaction-guards.ts';
+import { endTxnGuard } from './access/transaction-guards.ts';
 import { defineApi } from './services.ts';
 
 export const endTxn = defineApi<EndTxnRequest, EndTxnResponse>({
   request: endTxnRequest,
   response: endTxnResponse,
-  guard,
+guard: endTxnGuard,
   handle: (services, context, request) => services.transactions.endTxn(request, context),
 });

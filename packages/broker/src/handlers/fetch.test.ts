@@ -55,7 +55,7 @@ const values = (answer: FetchResponse): Record<number, string[]> =>
     ),
   );
 
-test('a fetch begins at the batch that holds its offset, and gives it whole', () =>
+test('returns the whole batch that contains the fetch offset', () =>
   withTopic(async ({ consumer, producer }) => {
     await produce(producer, 'topic', batchOf(['a', 'b', 'c']));
     await produce(producer, 'topic', batchOf(['d', 'e']));
@@ -75,7 +75,7 @@ test('a fetch begins at the batch that holds its offset, and gives it whole', ()
     }
   }));
 
-test('limits in bytes cut between batches; the first batch comes whole however large', () =>
+test('byte limits apply at batch boundaries, and the first batch is returned regardless of size', () =>
   withTopic(async ({ consumer, producer }) => {
     const size = batchOf(['x'.repeat(1000)]).length;
     for (let i = 0; i < 4; i++) await produce(producer, 'topic', batchOf(['x'.repeat(1000)]));
@@ -88,7 +88,7 @@ test('limits in bytes cut between batches; the first batch comes whole however l
     assert.deepEqual(await offsets(0, 0), [0]);
   }));
 
-test('of several partitions only the first with data may exceed the limit of the whole', () =>
+test('only the first partition with data may exceed maxBytes', () =>
   withTopic(async ({ consumer, producer }) => {
     for (const partition of [1, 2])
       await produce(producer, 'topic', batchOf(['x'.repeat(100)]), { partition });
@@ -109,7 +109,7 @@ test('of several partitions only the first with data may exceed the limit of the
     );
   }));
 
-test('offsets outside the log, and unknown topics and partitions, are answered at once with their errors', () =>
+test('out-of-range offsets and unknown topics or partitions fail without waiting', () =>
   withTopic(async ({ consumer, producer }) => {
     await produce(producer, 'topic', batchOf(['a']));
     const error = async (topic: string, offset: number, partition = 0) =>
@@ -120,7 +120,7 @@ test('offsets outside the log, and unknown topics and partitions, are answered a
     assert.equal(await error('none', 0), ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
   }));
 
-test('a client that believes in another leader epoch is told so', () =>
+test('validates currentLeaderEpoch and lastFetchedEpoch', () =>
   withTopic(async ({ consumer, producer }) => {
     await produce(producer, 'topic', batchOf(['a']));
     assert.equal((await fetch(consumer, 'topic', 0, { currentLeaderEpoch: 0 })).errorCode, ErrorCode.NONE);
@@ -136,7 +136,7 @@ test('a client that believes in another leader epoch is told so', () =>
     );
   }));
 
-test('a fetch waits for its minimum of bytes, and is woken by the append that brings them', () =>
+test('waits for minBytes and completes on the append that reaches it', () =>
   withTopic(async ({ cluster, consumer, producer }) => {
     const one = batchOf(['a']).length;
     const started = cluster.now();
@@ -155,7 +155,7 @@ test('a fetch waits for its minimum of bytes, and is woken by the append that br
     assert.equal(waiting(cluster), 0);
   }));
 
-test('a fetch that gets too little is answered with what there is when its time is up', () =>
+test('returns the available records when maxWaitMs expires', () =>
   withTopic(async ({ cluster, consumer, producer }) => {
     await produce(producer, 'topic', batchOf(['a']));
     const started = cluster.now();
@@ -167,7 +167,7 @@ test('a fetch that gets too little is answered with what there is when its time 
     assert.ok(cluster.now() - started >= 500 && cluster.now() - started < 600);
   }));
 
-test('records are not seen before they are durable', () =>
+test('records are not visible before they are durable', () =>
   withTopic(async ({ cluster, consumer, producer }) => {
     cluster.disk.faults.slowDown(1000);
     const acknowledged = produce(producer, 'topic', batchOf(['a']));
@@ -177,7 +177,7 @@ test('records are not seen before they are durable', () =>
     assert.deepEqual([(await fetch(consumer, 'topic', 0)).highWatermark], [1]);
   }));
 
-test('a fetch that waits for a topic which is deleted is told so at once', () =>
+test('a delayed fetch fails immediately when its topic is deleted', () =>
   withTopic(async ({ cluster, consumer, producer }) => {
     const answer = fetch(consumer, 'topic', 0, { maxWaitMs: 100_000 });
     await cluster.sleep(50);
@@ -188,7 +188,7 @@ test('a fetch that waits for a topic which is deleted is told so at once', () =>
     assert.equal(waiting(cluster), 0);
   }));
 
-test('a connection that closes while its fetch waits frees the wait, also when it closed just before', () =>
+test('closing the connection removes its delayed fetch, even if it closes just before the wait', () =>
   withTopic(async ({ cluster, consumer, producer }) => {
     const lost = fetch(consumer, 'topic', 0, { maxWaitMs: 100_000 });
     await cluster.sleep(50);
@@ -209,7 +209,7 @@ test('a connection that closes while its fetch waits frees the wait, also when i
     await produce(producer, 'topic', batchOf(['still served']));
   }));
 
-test('there are never more waiting fetches than the limit: more are answered at once', () =>
+test('fetches above moldau.max.waiting.fetches complete without waiting', () =>
   withTopic(
     async ({ cluster, consumer }) => {
       const first = fetch(consumer, 'topic', 0, { maxWaitMs: 1000 });
@@ -223,7 +223,7 @@ test('there are never more waiting fetches than the limit: more are answered at 
     { settings: ['moldau.max.waiting.fetches=1'] },
   ));
 
-test('an orderly stop answers fetches that wait', () =>
+test('a graceful shutdown completes delayed fetches', () =>
   withTopic(async ({ cluster, consumer }) => {
     const answer = fetch(consumer, 'topic', 0, { maxWaitMs: 1_000_000 }).catch((error: unknown) => error);
     await cluster.sleep(20);
@@ -255,7 +255,7 @@ function inSession(
   });
 }
 
-test('a session answers only what is new, and remembers what was asked', () =>
+test('a session remembers its partitions and returns only changes', () =>
   withTopic(async ({ consumer, producer }) => {
     await produce(producer, 'topic', batchOf(['a']));
     const first = await sendFetch(consumer, inSession(0, 0, { 0: 0, 1: 0, 2: 0 }));
@@ -273,7 +273,7 @@ test('a session answers only what is new, and remembers what was asked', () =>
     assert.deepEqual(values(await sendFetch(consumer, inSession(first.sessionId, 4, {}))), { 1: ['c'] });
   }));
 
-test('a session takes each epoch once, and ends when the client says so', () =>
+test('a session accepts each epoch once and is closed by epoch -1', () =>
   withTopic(async ({ consumer }) => {
     const { sessionId } = await sendFetch(consumer, inSession(0, 0, { 0: 0 }));
     assert.equal(
@@ -293,7 +293,7 @@ test('a session takes each epoch once, and ends when the client says so', () =>
     );
   }));
 
-test('without slots for sessions every fetch is a full one', () =>
+test('no session is created if the session cache has no slots', () =>
   withTopic(
     async ({ consumer }) => assert.equal((await sendFetch(consumer, inSession(0, 0, { 0: 0 }))).sessionId, 0),
     {
@@ -301,7 +301,7 @@ test('without slots for sessions every fetch is a full one', () =>
     },
   ));
 
-test('brokers of one process share the memory for sessions: what one has room for, each of three has not', async () => {
+test('the brokers of a process divide the session memory between them', async () => {
   const settings = ['moldau.memory.max.bytes=75000', 'socket.request.max.bytes=1000000'];
   const given: boolean[] = [];
   for (const brokers of [1, 3]) {
@@ -313,7 +313,7 @@ test('brokers of one process share the memory for sessions: what one has room fo
   assert.deepEqual(given, [true, false]);
 });
 
-test('topics are found by id from version 13 on; ids and names do not mix within a session', () =>
+test('v13 identifies topics by ID, and a session cannot mix IDs and names', () =>
   withTopic(async ({ consumer, producer }) => {
     await produce(producer, 'topic', batchOf(['a']));
     const { topicId } = await describeTopic(consumer, 'topic');
@@ -337,7 +337,7 @@ test('topics are found by id from version 13 on; ids and names do not mix within
     assert.equal(unknown.responses[0]!.partitions[0]!.errorCode, ErrorCode.UNKNOWN_TOPIC_ID);
   }));
 
-test('a topic made again under its name is another topic to a session by id', () =>
+test('a session returns UNKNOWN_TOPIC_ID for a topic that was recreated', () =>
   withTopic(async ({ cluster, consumer, producer }) => {
     await produce(producer, 'topic', batchOf(['old']));
     const { topicId } = await describeTopic(consumer, 'topic');
@@ -364,7 +364,7 @@ test('a topic made again under its name is another topic to a session by id', ()
     );
   }));
 
-test('the wrong broker of three says who leads', () =>
+test('a non-leader returns NOT_LEADER_OR_FOLLOWER with the current leader', () =>
   simulate({ brokers: 3 }, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'topic', 1, {}, 3);
@@ -388,7 +388,7 @@ test('the wrong broker of three says who leads', () =>
     );
   }));
 
-test('old segments, behind a restart, are read as the tail is', () =>
+test('reads closed segments after a restart', () =>
   simulate({}, async (cluster) => {
     let client = await cluster.connect();
     await createTopic(client, 'topic', 1, { 'segment.bytes': '1048576' });
@@ -411,7 +411,7 @@ test('old segments, behind a restart, are read as the tail is', () =>
     assert.deepEqual(read, written);
   }));
 
-test('partitions are not read one after the other for the last few bytes of an answer', (t) =>
+test('stops reading partitions once the response is nearly full', (t) =>
   withTopic(async ({ consumer, producer }) => {
     await createTopic(producer, 'wide', 50);
     const partitions = Array.from({ length: 50 }, (_, partition) =>
@@ -426,7 +426,7 @@ test('partitions are not read one after the other for the last few bytes of an a
     assert.equal(reads.callCount(), 2 + MAX_MISFITS);
   }));
 
-test('committed records that are deleted while they are read are not handed out', (t) =>
+test('read_committed does not return records that are deleted during the read', (t) =>
   withTopic(async ({ consumer, producer }) => {
     await produce(producer, 'topic', batchOf(['gone']));
     t.mock.method(

@@ -16,7 +16,9 @@ import {
   SHARE_STATE_TOPIC,
   TRANSACTION_STATE_TOPIC,
 } from '../settings/internal-topics.ts';
-import { findCoordinator as guard } from './access/transaction-guards.ts';
+import { AclOperation } from '../image/acl-binding.ts';
+import { split, type Guard } from './access/guard.ts';
+import { CLUSTER_REFUSED, GROUP_REFUSED, TRANSACTIONAL_ID_REFUSED } from './access/refusal-text.ts';
 import { ensureInternalTopic } from './auto-create-topic.ts';
 import { defineApi, type RequestContext, type Services } from './services.ts';
 
@@ -37,10 +39,42 @@ const SHARE_KEY = /^.+:[\w-]{22}:\d+$/s;
 /** From this version, a request can contain several keys. */
 const BATCHED_VERSION = 4;
 
+const GROUP = 0;
+const TRANSACTION = 1;
+/** Indexed by key type. */
+const COORDINATOR_DENIED = [
+  { errorCode: ErrorCode.GROUP_AUTHORIZATION_FAILED, errorMessage: GROUP_REFUSED },
+  { errorCode: ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, errorMessage: TRANSACTIONAL_ID_REFUSED },
+  { errorCode: ErrorCode.CLUSTER_AUTHORIZATION_FAILED, errorMessage: CLUSTER_REFUSED },
+] as const;
+
+const findCoordinatorGuard: Guard<FindCoordinatorRequest, FindCoordinatorResponse> = (asking, request) => {
+  const { keyType } = request;
+  const may = (key: string): boolean => {
+    if (keyType === GROUP) return asking.group(AclOperation.DESCRIBE, key);
+    if (keyType === TRANSACTION) return asking.transactionalId(AclOperation.DESCRIBE, key);
+// Only brokers use the share coordinator, and looking it up creates __share_group_state.
+return keyType !== SHARE || asking.cluster(AclOperation.CLUSTER_ACTION);
+  };
+  const refusal = COORDINATOR_DENIED[keyType];
+  if (asking.context.apiVersion < BATCHED_VERSION) {
+    if (may(request.key)) return { allowed: request };
+    return { refused: newFindCoordinatorResponse({ ...refusal, nodeId: -1, host: '', port: -1 }) };
+  }
+  const { kept, refused } = split(request.coordinatorKeys, may);
+  return {
+    allowed: { ...request, coordinatorKeys: kept },
+    finish: ({ coordinators }) =>
+      void coordinators.push(
+        ...refused.map((key) => newCoordinator({ ...refusal, key, nodeId: -1, host: '', port: -1 })),
+      ),
+  };
+};
+
 export const findCoordinator = defineApi<FindCoordinatorRequest, FindCoordinatorResponse>({
   request: findCoordinatorRequest,
   response: findCoordinatorResponse,
-  guard,
+guard: findCoordinatorGuard,
   pieces: { levels: [{ asked: 'coordinatorKeys', answered: 'coordinators', by: [] }], size: 500 },
   async handle(services, context, request) {
     const batched = context.apiVersion >= BATCHED_VERSION;
@@ -69,13 +103,13 @@ async function find(
     newCoordinator({ key, nodeId: -1, port: -1, errorCode, errorMessage });
   const kind = KINDS[keyType];
   if (kind === undefined)
-    return failed(ErrorCode.INVALID_REQUEST, `There is no kind of coordinator ${keyType}.`);
+    return failed(ErrorCode.INVALID_REQUEST, `Unknown coordinator key type ${keyType}.`);
   if (keyType === SHARE && !SHARE_KEY.test(key))
-    return failed(ErrorCode.INVALID_REQUEST, `${key} does not name a group, a topic id and a partition.`);
+    return failed(ErrorCode.INVALID_REQUEST, `Invalid share coordinator key ${key}. Expected groupId:topicId:partition.`);
   const { topic, coordinatorOf } = kind;
   const error = await ensureInternalTopic(services, topic);
   if (error !== ErrorCode.NONE)
-    return failed(ErrorCode.COORDINATOR_NOT_AVAILABLE, `The topic ${topic} could not be made.`);
+    return failed(ErrorCode.COORDINATOR_NOT_AVAILABLE, `The topic ${topic} could not be created.`);
   const image = services.metadata.image;
   const partition = image.topics.get(topic)?.partitions[coordinatorOf(services).partitionFor(key)];
   const broker = partition && reachedBroker(image.brokers, partition.leader, connection.listener);

@@ -24,7 +24,7 @@ import {
 import type { SimulatedClient } from '../testing/simulated-client.ts';
 import { simulate } from '../testing/simulated-cluster.ts';
 
-test('a member is described with the host that it joined from, when it has gone as well', () =>
+test('DescribeGroups reports the host that a member joined from, even after it disconnects', () =>
   simulate({}, async (cluster) => {
     const [member, other] = [await cluster.connect(), await cluster.connect()];
     await joinAlone(member, 'g');
@@ -33,7 +33,7 @@ test('a member is described with the host that it joined from, when it has gone 
     assert.match(groups[0]?.members[0]?.clientHost ?? '', /^\/.+/);
   }));
 
-test('groups work whatever number of partitions somebody has made __consumer_offsets with', () =>
+test('groups work with any partition count of __consumer_offsets', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, '__consumer_offsets', 3);
@@ -50,7 +50,7 @@ async function stateOf(client: SimulatedClient, group: string): Promise<string> 
     .groupState;
 }
 
-test('two members share a group; one dies and the other goes on; commits survive power cuts; an empty group can be deleted', () =>
+test('a group rebalances when members join and expire, keeps its offsets after a power failure, and can be deleted when empty', () =>
   simulate({ seed: 5 }, async (cluster) => {
     let [one, two] = [await cluster.connect(), await cluster.connect()];
     await createTopic(one, 'topic', 2);
@@ -118,7 +118,7 @@ test('two members share a group; one dies and the other goes on; commits survive
     assert.deepEqual(await committedOffset(one, 'g', 'topic', 0), { offset: -1, error: ErrorCode.NONE });
   }));
 
-test('FindCoordinator names one broker for a group, whichever is asked; the others send its members away', () =>
+test('all brokers name the same coordinator for a group, and the others return NOT_COORDINATOR', () =>
   simulate({ brokers: 3 }, async (cluster) => {
     const clients = await Promise.all([0, 1, 2].map((broker) => cluster.connect(broker)));
     const coordinators = new Set<number>();
@@ -136,7 +136,7 @@ test('FindCoordinator names one broker for a group, whichever is asked; the othe
     assert.ok(coordinators.size > 1, 'groups are spread over the brokers');
   }));
 
-test('coordinators of what there is not are refused in words', () =>
+test('FindCoordinator rejects an invalid key or key type with a message', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     // Key type 2 (share) requires a topic ID and a partition in the key. Key type 9 does not exist.

@@ -43,7 +43,7 @@ async function answered(pieces: Pieces, request: object) {
 const countOf = (topics: readonly Topic[]): number =>
   topics.reduce((sum, { partitions }) => sum + Math.max(1, partitions.length), 0);
 
-test('every element is answered once, the last that was asked of it, in pieces of the size', () =>
+test('handles each element once, keeps the last duplicate, and respects the chunk size', () =>
   fc.assert(
     fc.asyncProperty(
       fc.array(
@@ -66,7 +66,7 @@ test('every element is answered once, the last that was asked of it, in pieces o
           const known = found.get(name) ?? new Map<number, number>();
           found.set(name, known);
           for (const { index, value } of partitions) {
-            assert.ok(!known.has(index), `${name}-${index} is answered once`);
+            assert.ok(!known.has(index), `${name}-${index} appears once`);
             known.set(index, value);
           }
         }
@@ -77,14 +77,14 @@ test('every element is answered once, the last that was asked of it, in pieces o
     ),
   ));
 
-test('a small request goes to its handler as it is', async () => {
+test('a small request reaches its handler unchanged', async () => {
   const topics = [{ name: 'a', partitions: [{ index: 0, value: 1 }] }];
   const { asked } = await answered(BY_PARTITION, { topics });
   assert.equal(asked.length, 1);
   assert.equal(asked[0], topics);
 });
 
-test('what the handler refuses when it is named twice is shown to it twice, in one piece', async () => {
+test('with rejectsDuplicates, a duplicate is passed twice in the same chunk', async () => {
   const pieces: Pieces = { levels: BY_PARTITION.levels.slice(0, 1), size: 2, refusesRepeated: true };
   const named = ['a', 'b', 'c', 'a', 'd', 'a'].map((name) => ({ name, partitions: [] }));
   const { asked } = await answered(pieces, { topics: named });
@@ -97,7 +97,7 @@ test('what the handler refuses when it is named twice is shown to it twice, in o
   );
 });
 
-test('others get in between the pieces', async () => {
+test('yields to the event loop between chunks', async () => {
   const topics = Array.from({ length: 40 }, (_, index) => ({ name: `${index}`, partitions: [] }));
   const pieces: Pieces = { levels: BY_PARTITION.levels.slice(0, 1), size: 10 };
   let passes = 0;
@@ -111,7 +111,7 @@ test('others get in between the pieces', async () => {
   assert.ok(passes >= 4);
 });
 
-test('elements with long inner arrays come in smaller pieces, also where they are few', async () => {
+test('elements with long inner arrays produce smaller chunks', async () => {
   const heavy: Pieces = { ...BY_PARTITION, levels: BY_PARTITION.levels.slice(0, 1), inner: 'partitions' };
   const topics = (count: number) =>
     ['a', 'b', 'c'].map((name) => ({ name, partitions: Array.from({ length: count }, () => ({})) }));

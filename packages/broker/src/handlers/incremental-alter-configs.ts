@@ -1,18 +1,18 @@
 import {
   incrementalAlterConfigsRequest,
   incrementalAlterConfigsResponse,
-  newAlterConfigsResourceResponse,
+  newAlterConfigsResourceResponse as newIncrementalResourceResponse,
   newIncrementalAlterConfigsResponse,
   type AlterConfigsResource,
   type IncrementalAlterConfigsRequest,
   type IncrementalAlterConfigsResponse,
 } from '@moldau/protocol/generated/incremental-alter-configs.ts';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import { alterConfigs as decide } from '../settings/alter-configs.ts';
+import { alterConfigs as decideAlterConfigs } from '../settings/alter-configs.ts';
 import { alterBrokerLogger } from '../settings/broker-logger-config.ts';
 import { ConfigResourceType } from '../settings/config-resource.ts';
 import { refusal, SUCCESS, type Outcome } from '../settings/outcome.ts';
-import { incrementalAlterConfigs as guard, deadLetterAuthorizer } from './access/config-guards.ts';
+import { incrementalAlterConfigsGuard, deadLetterAuthorizer } from './access/config-guards.ts';
 import { propose } from './propose.ts';
 import { defineApi, type Services } from './services.ts';
 
@@ -22,7 +22,7 @@ export const incrementalAlterConfigs = defineApi<
 >({
   request: incrementalAlterConfigsRequest,
   response: incrementalAlterConfigsResponse,
-  guard,
+guard: incrementalAlterConfigsGuard,
   pieces: {
     levels: [{ asked: 'resources', answered: 'responses', by: ['resourceType', 'resourceName'] }],
     size: 50,
@@ -35,7 +35,7 @@ export const incrementalAlterConfigs = defineApi<
     const { resources, validateOnly } = request;
     const stored = resources.filter(({ resourceType }) => resourceType !== ConfigResourceType.BROKER_LOGGER);
     const { answer, failure } = await propose(services, (image) =>
-      decide(image, stored, { settings, brokerId, mode: 'incremental', validateOnly, authorizeDeadLetters }),
+      decideAlterConfigs(image, stored, { settings, brokerId, mode: 'incremental', validateOnly, authorizeDeadLetters }),
     );
     const outcomes = resources.map((resource) => {
       const { resourceType, resourceName } = resource;
@@ -46,7 +46,7 @@ export const incrementalAlterConfigs = defineApi<
       return { resourceType, resourceName, ...outcome };
     });
     return newIncrementalAlterConfigsResponse({
-      responses: outcomes.map((outcome) => newAlterConfigsResourceResponse(outcome)),
+      responses: outcomes.map((outcome) => newIncrementalResourceResponse(outcome)),
     });
   },
 });

@@ -6,12 +6,12 @@ import {
   type InitProducerIdRequest,
   type InitProducerIdResponse,
 } from '@moldau/protocol/generated/init-producer-id.ts';
-import { initProducerId as guard } from './access/transaction-guards.ts';
+import { initProducerIdGuard } from './access/transaction-guards.ts';
 import { defineApi } from './services.ts';
 
 export const initProducerId = defineApi<InitProducerIdRequest, InitProducerIdResponse>({
   request: initProducerIdRequest,
   response: initProducerIdResponse,
-  guard,
+guard: initProducerIdGuard,
   handle: (services, context, request) => services.transactions.initProducerId(request, context),
 });

@@ -187,7 +187,7 @@ async function askWith(
   return response.decode(reader, version);
 }
 
-test('every int64 that the protocol allows has an answer', () =>
+test('extreme int64 values get a response', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 't');
@@ -209,5 +209,5 @@ test('every int64 that the protocol allows has an answer', () =>
     const [request, response, version, fields] = REQUESTS[3]!;
     await askWith(client, request, response, version, fields, LARGEST);
     const { offset } = await committedOffset(client, 'g', 't', 0);
-    assert.equal(offset, Number.MAX_SAFE_INTEGER, 'which stands for the largest int64');
+    assert.equal(offset, Number.MAX_SAFE_INTEGER, 'MAX_SAFE_INTEGER represents the largest int64');
   }));

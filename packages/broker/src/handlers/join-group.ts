@@ -7,14 +7,14 @@ import {
   type JoinGroupRequest,
   type JoinGroupResponse,
 } from '@moldau/protocol/generated/join-group.ts';
-import { joinGroup as guard } from './access/group-guards.ts';
+import { joinGroupGuard } from './access/group-guards.ts';
 import { defineApi } from './services.ts';
 
 export const joinGroup = defineApi<JoinGroupRequest, JoinGroupResponse>({
   request: joinGroupRequest,
   response: joinGroupResponse,
   tooLong: newJoinGroupResponse,
-  guard,
+guard: joinGroupGuard,
   handle(services, context, request) {
     const answer = services.groups.joinGroup(request, context);
     // Release the response reservation and any large-request permit while waiting for other members.

@@ -4,13 +4,13 @@ import {
   type LeaveGroupRequest,
   type LeaveGroupResponse,
 } from '@moldau/protocol/generated/leave-group.ts';
-import { leaveGroup as guard } from './access/group-guards.ts';
+import { leaveGroupGuard } from './access/group-guards.ts';
 import { defineApi } from './services.ts';
 
 export const leaveGroup = defineApi<LeaveGroupRequest, LeaveGroupResponse>({
   request: leaveGroupRequest,
   response: leaveGroupResponse,
-  guard,
+guard: leaveGroupGuard,
   pieces: {
     levels: [{ asked: 'members', answered: 'members', by: ['memberId', 'groupInstanceId'] }],
     size: 500,

@@ -5,13 +5,13 @@ import {
   type ListGroupsRequest,
   type ListGroupsResponse,
 } from '@moldau/protocol/generated/list-groups.ts';
-import { listGroups as guard } from './access/group-guards.ts';
+import { listGroupsGuard } from './access/group-guards.ts';
 import { defineApi } from './services.ts';
 
 export const listGroups = defineApi<ListGroupsRequest, ListGroupsResponse>({
   request: listGroupsRequest,
   response: listGroupsResponse,
   tooLong: newListGroupsResponse,
-  guard,
+guard: listGroupsGuard,
   handle: (services, context, request) => services.groups.listGroups(request, context),
 });

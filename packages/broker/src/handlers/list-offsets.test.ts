@@ -66,7 +66,7 @@ function withRecords(body: (client: SimulatedClient) => Promise<void>): Promise<
   });
 }
 
-test('the special timestamps', () =>
+test('resolves the special timestamps', () =>
   withRecords(async (client) => {
     assert.deepEqual(brief(await list(client, LATEST)), [0, 6, -1, 0]);
     assert.deepEqual(brief(await list(client, EARLIEST)), [0, 0, -1, 0]);
@@ -76,14 +76,14 @@ test('the special timestamps', () =>
     assert.deepEqual(brief(await list(client, EARLIEST_PENDING_UPLOAD)), [0, -1, -1, -1]);
   }));
 
-test('a time is answered with the first record of that time or later', () =>
+test('returns the first record at or after the timestamp', () =>
   withRecords(async (client) => {
     const at = async (time: number) => (await list(client, SOME_TIME - 1000 + time)).offset;
     assert.deepEqual(await Promise.all([0, 10, 11, 20, 30, 31, 40, 41].map(at)), [0, 0, 1, 1, 1, 3, 3, -1]);
     assert.deepEqual(brief(await list(client, 0)), [0, 0, SOME_TIME - 990, 0]);
   }));
 
-test('a value below zero that means nothing is refused; an empty partition has the epoch of its leader', () =>
+test('rejects an unknown negative timestamp, and returns the leader epoch for an empty partition', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'topic');
@@ -92,7 +92,7 @@ test('a value below zero that means nothing is refused; an empty partition has t
     assert.deepEqual(brief(await list(client, EARLIEST)), [0, 0, -1, 0]);
   }));
 
-test('special timestamps that a version does not know yet are refused in it', () =>
+test('rejects special timestamps in versions that predate them', () =>
   withRecords(async (client) => {
     for (const [timestamp, first] of [
       [MAX_TIMESTAMP, 7],
@@ -108,7 +108,7 @@ test('special timestamps that a version does not know yet are refused in it', ()
     }
   }));
 
-test('an empty partition', () =>
+test('an empty partition has offset 0 and no timestamp matches', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'topic');
@@ -118,7 +118,7 @@ test('an empty partition', () =>
     assert.deepEqual(brief(await list(client, 0)), [0, -1, -1, -1]);
   }));
 
-test('errors: unknown topic and partition, leader epochs, a partition named twice, the wrong broker', () =>
+test('returns errors for unknown partitions, wrong leader epochs, duplicates and non-leaders', () =>
   simulate({ brokers: 3 }, async (cluster) => {
     const any = await cluster.connect();
     await createTopic(any, 'topic');
@@ -143,7 +143,7 @@ test('errors: unknown topic and partition, leader epochs, a partition named twic
     assert.equal((await list(wrong, LATEST)).errorCode, ErrorCode.NOT_LEADER_OR_FOLLOWER);
   }));
 
-test('a stored batch whose records are not what it says is found as a whole', () =>
+test('falls back to the batch header if a stored batch has inconsistent records', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'topic');

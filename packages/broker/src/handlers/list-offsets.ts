@@ -19,7 +19,8 @@ import {
   MAX_TIMESTAMP,
   findOffset,
 } from '../partition/find-offset.ts';
-import { listOffsets as guard } from './access/topic-guards.ts';
+import { AclOperation } from '../image/acl-binding.ts';
+import { split, type Guard } from './access/guard.ts';
 import { leaderEpochError, ledPartition } from './led-partition.ts';
 import { defineApi, type RequestContext, type Services } from './services.ts';
 
@@ -37,10 +38,26 @@ const FIRST_VERSION: ReadonlyMap<number, number> = new Map([
   [EARLIEST_PENDING_UPLOAD_TIMESTAMP, 11],
 ]);
 
+const listOffsetsGuard: Guard<ListOffsetsRequest, ListOffsetsResponse> = (asking, request) => {
+  const { kept, refused } = split(request.topics, ({ name }) => asking.topic(AclOperation.DESCRIBE, name));
+  const refusals = refused.map(({ name, partitions }) =>
+    newListOffsetsTopicResponse({
+      name,
+      partitions: partitions.map(({ partitionIndex }) =>
+        newListOffsetsPartitionResponse({ partitionIndex, errorCode: ErrorCode.TOPIC_AUTHORIZATION_FAILED }),
+      ),
+    }),
+  );
+  return {
+    allowed: { ...request, topics: kept },
+    finish: ({ topics }) => void topics.push(...refusals),
+  };
+};
+
 export const listOffsets = defineApi<ListOffsetsRequest, ListOffsetsResponse>({
   request: listOffsetsRequest,
   response: listOffsetsResponse,
-  guard,
+guard: listOffsetsGuard,
   pieces: {
     levels: [
       { asked: 'topics', answered: 'topics', by: ['name'] },
@@ -104,8 +121,8 @@ async function find(
   } catch (error) {
     if (!(error instanceof LogError)) throw error;
     services.logger.error(
-      { topic, partition: asked.partitionIndex, err: error },
-      'an offset could not be looked up',
+      { event: 'partition.list_offsets_failed', topic, partition: asked.partitionIndex, err: error },
+      'offset lookup failed',
     );
     return failed(asked.partitionIndex, ErrorCode.KAFKA_STORAGE_ERROR);
   }

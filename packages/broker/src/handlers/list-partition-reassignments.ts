@@ -5,7 +5,7 @@ import {
   type ListPartitionReassignmentsRequest,
   type ListPartitionReassignmentsResponse,
 } from '@moldau/protocol/generated/list-partition-reassignments.ts';
-import { listPartitionReassignments as guard } from './access/cluster-guards.ts';
+import { listPartitionReassignmentsGuard } from './access/cluster-guards.ts';
 import { defineApi } from './services.ts';
 
 /** Always empty. Brokers share their storage, so a reassignment is complete as soon as it is committed. */
@@ -15,7 +15,7 @@ export const listPartitionReassignments = defineApi<
 >({
   request: listPartitionReassignmentsRequest,
   response: listPartitionReassignmentsResponse,
-  guard,
+guard: listPartitionReassignmentsGuard,
   handle() {
     return newListPartitionReassignmentsResponse({ errorMessage: null });
   },

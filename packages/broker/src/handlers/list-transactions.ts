@@ -5,14 +5,14 @@ import {
   type ListTransactionsRequest,
   type ListTransactionsResponse,
 } from '@moldau/protocol/generated/list-transactions.ts';
-import { listTransactions as guard } from './access/transaction-guards.ts';
+import { listTransactionsGuard } from './access/transaction-guards.ts';
 import { defineApi } from './services.ts';
 
 export const listTransactions = defineApi<ListTransactionsRequest, ListTransactionsResponse>({
   request: listTransactionsRequest,
   response: listTransactionsResponse,
   tooLong: newListTransactionsResponse,
-  guard,
+guard: listTransactionsGuard,
   handle: ({ transactions, turns }, { connection }, request) =>
     transactions.listTransactions(request, () => turns.pause(connection)),
 });

@@ -25,7 +25,7 @@ import { simulate } from '../testing/simulated-cluster.ts';
 const MANY = 12_000;
 const numbers = (count: number): number[] => Array.from({ length: count }, (_, index) => index);
 
-test('DescribeConfigs answers a resource once, and has an end', () =>
+test('DescribeConfigs describes each resource once and limits the response size', () =>
   simulate({ settings: ['moldau.max.described.config.bytes=20000'] }, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 't');
@@ -43,7 +43,7 @@ test('DescribeConfigs answers a resource once, and has an end', () =>
     assert.equal(errors.at(-1), ErrorCode.POLICY_VIOLATION);
   }));
 
-test('a long request has an answer for each element, one for each topic, while others are served', () =>
+test('a large request gets a result for every partition, grouped by topic, while other clients are served', () =>
   simulate({}, async (cluster) => {
     const [client, other] = [await cluster.connect(), await cluster.connect()];
     await createTopic(client, 't', 2);
@@ -73,7 +73,7 @@ test('a long request has an answer for each element, one for each topic, while o
     assert.equal((await behind).topics[0]!.name, 't');
   }));
 
-test('a partition that is named twice for ListOffsets is refused, and not answered for each time', () =>
+test('ListOffsets rejects a duplicated partition without repeating it for every occurrence', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 't');
@@ -110,7 +110,7 @@ test('OffsetFetch lists topics in request order with unknown ids last, and each 
     );
   }));
 
-test('CreateTopics refuses a request for too many partitions as a whole', () =>
+test('CreateTopics rejects all topics if the request has too many partitions in total', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     const topics = numbers(MANY).map((index) => ({
@@ -128,7 +128,7 @@ test('CreateTopics refuses a request for too many partitions as a whole', () =>
     assert.deepEqual(made, []);
   }));
 
-test('DescribeTopicPartitions: topics that there are not take places too, the cursor goes on behind them', () =>
+test('DescribeTopicPartitions counts unknown topics towards the page size and continues after them', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'z');

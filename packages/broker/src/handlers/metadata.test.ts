@@ -32,7 +32,7 @@ async function topics(
 
 const named = (name: string) => [{ name }];
 
-test('all brokers, one of them the controller, and the cluster id, which survives a restart', () =>
+test('returns all brokers, a controller, and a cluster ID that survives a restart', () =>
   simulate({ brokers: 3 }, async (cluster) => {
     const ask0 = async (broker: number) =>
       ask(await cluster.connect(broker), metadataRequest, metadataResponse, { topics: [] });
@@ -52,7 +52,7 @@ test('all brokers, one of them the controller, and the cluster id, which survive
     assert.equal((await ask0(0)).clusterId, answers[0]!.clusterId);
   }));
 
-test('no brokers and no controller, once the last has left the cluster', () =>
+test('returns no brokers and controller -1 after the last broker has left', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     await cluster.running.brokers[0]!.services.metadata.propose(() => ({
@@ -63,7 +63,7 @@ test('no brokers and no controller, once the last has left the cluster', () =>
     assert.deepEqual([answer.brokers, answer.controllerId], [[], -1]);
   }));
 
-test('all topics: null, or in version 0 an empty list', () =>
+test('null requests all topics, as does an empty list in v0', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'a');
@@ -74,7 +74,7 @@ test('all topics: null, or in version 0 an empty list', () =>
     assert.deepEqual(names(await topics(client, [], 1)), []);
   }));
 
-test('a topic that is asked for is made if client and broker allow it', async () => {
+test('auto-creates a topic only if both the request and the broker allow it', async () => {
   await simulate({ settings: ['num.partitions=3'] }, async (cluster) => {
     const client = await cluster.connect();
     assert.equal(
@@ -101,7 +101,7 @@ test('a topic that is asked for is made if client and broker allow it', async ()
   });
 });
 
-test('many clients that ask for a missing topic at once get the same one', () =>
+test('concurrent requests for a missing topic create it once', () =>
   simulate({}, async (cluster) => {
     const clients = await Promise.all(Array.from({ length: 10 }, () => cluster.connect()));
     const answers = await Promise.all(clients.map((client) => topics(client, named('topic'))));
@@ -124,7 +124,7 @@ for (const name of [null, '', 'other']) {
     }));
 }
 
-test('partitions are spread over the brokers, with replicas as asked', () =>
+test('spreads partitions over the brokers with the requested replication factor', () =>
   simulate({ brokers: 3 }, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'topic', 6, {}, 3);
@@ -142,7 +142,7 @@ test('partitions are spread over the brokers, with replicas as asked', () =>
     }
   }));
 
-test('a topic without a name, in a version that has no answer to ids, is refused and the connection goes on', () =>
+test('a null topic name in v10 or v11 returns INVALID_REQUEST and keeps the connection open', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     for (const version of [10, 11]) {

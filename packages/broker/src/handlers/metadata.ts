@@ -16,7 +16,7 @@ import {
 import { isZeroUuid, uuidFromString, uuidToString } from '@moldau/protocol';
 import { reachedBrokers } from '../image/broker-endpoint.ts';
 import type { MetadataImage, TopicImage } from '../image/image.ts';
-import { metadata as guard, requestedName, TOPIC_IDS_VERSION } from './access/metadata-guard.ts';
+import { metadataGuard, requestedName, TOPIC_IDS_VERSION } from './access/metadata-guard.ts';
 import { CLUSTER_OPERATIONS, TOPIC_OPERATIONS } from './authorized-operations.ts';
 import { autoCreateTopic } from './auto-create-topic.ts';
 import { defineApi, type RequestContext, type Services } from './services.ts';
@@ -27,7 +27,7 @@ const NULL_MEANS_ALL_VERSION = 1;
 export const metadata = defineApi<MetadataRequest, MetadataResponse>({
   request: metadataRequest,
   response: metadataResponse,
-  guard,
+guard: metadataGuard,
   pieces: {
     levels: [{ asked: 'topics', answered: 'topics', by: ['name', 'topicId'] }],
     size: 50,

@@ -6,13 +6,13 @@ import {
   type OffsetCommitRequest,
   type OffsetCommitResponse,
 } from '@moldau/protocol/generated/offset-commit.ts';
-import { offsetCommit as guard } from './access/offset-guards.ts';
+import { offsetCommitGuard } from './access/offset-guards.ts';
 import { defineApi } from './services.ts';
 
 export const offsetCommit = defineApi<OffsetCommitRequest, OffsetCommitResponse>({
   request: offsetCommitRequest,
   response: offsetCommitResponse,
-  guard,
+guard: offsetCommitGuard,
   pieces: {
     levels: [
       { asked: 'topics', answered: 'topics', by: ['name', 'topicId'] },

@@ -4,13 +4,13 @@ import {
   type OffsetDeleteRequest,
   type OffsetDeleteResponse,
 } from '@moldau/protocol/generated/offset-delete.ts';
-import { offsetDelete as guard } from './access/offset-guards.ts';
+import { offsetDeleteGuard } from './access/offset-guards.ts';
 import { defineApi } from './services.ts';
 
 export const offsetDelete = defineApi<OffsetDeleteRequest, OffsetDeleteResponse>({
   request: offsetDeleteRequest,
   response: offsetDeleteResponse,
-  guard,
+guard: offsetDeleteGuard,
   pieces: {
     levels: [
       { asked: 'topics', answered: 'topics', by: ['name'] },

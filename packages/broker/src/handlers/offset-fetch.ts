@@ -9,14 +9,14 @@ import {
   type OffsetFetchRequest,
   type OffsetFetchResponse,
 } from '@moldau/protocol/generated/offset-fetch.ts';
-import { offsetFetch as guard } from './access/offset-guards.ts';
+import { offsetFetchGuard } from './access/offset-guards.ts';
 import { GROUP_METADATA_TOPIC } from '../settings/internal-topics.ts';
 import { defineApi, type Services } from './services.ts';
 
 export const offsetFetch = defineApi<OffsetFetchRequest, OffsetFetchResponse>({
   request: offsetFetchRequest,
   response: offsetFetchResponse,
-  guard,
+guard: offsetFetchGuard,
   pieces: [
     {
       levels: [

@@ -10,7 +10,7 @@ import { batchOf } from '../testing/batches.ts';
 import { createTopic, produce } from '../testing/calls.ts';
 import { simulate } from '../testing/simulated-cluster.ts';
 
-test('the epoch in force reaches to the high watermark; later ones are not known; claims are fenced', () =>
+test('the current epoch ends at the high watermark, later epochs are unknown, and currentLeaderEpoch is validated', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'topic');

@@ -12,14 +12,37 @@ import {
   type OffsetForLeaderEpochResponse,
   type OffsetForLeaderPartition,
 } from '@moldau/protocol/generated/offset-for-leader-epoch.ts';
-import { offsetForLeaderEpoch as guard } from './access/topic-guards.ts';
+import { AclOperation } from '../image/acl-binding.ts';
+import { split, type Guard } from './access/guard.ts';
 import { leaderEpochError, ledPartition } from './led-partition.ts';
 import { defineApi, type Services } from './services.ts';
+
+const offsetForLeaderEpochGuard: Guard<OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse> = (
+  asking,
+  request,
+) => {
+// In Kafka, followers send this request too, for any topic.
+const isBroker = asking.cluster(AclOperation.CLUSTER_ACTION);
+  const { kept, refused } = split(
+    request.topics,
+    ({ topic }) => isBroker || asking.topic(AclOperation.DESCRIBE, topic),
+  );
+  const refusals = refused.map(({ topic, partitions }) =>
+    newOffsetForLeaderTopicResult({
+      topic,
+      partitions: partitions.map(({ partition }) => newEpochEndOffset({ partition, errorCode: ErrorCode.TOPIC_AUTHORIZATION_FAILED })),
+    }),
+  );
+  return {
+    allowed: { ...request, topics: kept },
+    finish: ({ topics }) => void topics.push(...refusals),
+  };
+};
 
 export const offsetForLeaderEpoch = defineApi<OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse>({
   request: offsetForLeaderEpochRequest,
   response: offsetForLeaderEpochResponse,
-  guard,
+guard: offsetForLeaderEpochGuard,
   pieces: {
     levels: [
       { asked: 'topics', answered: 'topics', by: ['topic'] },

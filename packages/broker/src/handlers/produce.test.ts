@@ -40,7 +40,7 @@ function withTopic(
 const values = async (client: SimulatedClient): Promise<string[]> =>
   (await readAll(client, 'topic')).map(({ value }) => value);
 
-test('acks 1 and all are answered with the offset of the first record, once it is durable', () =>
+test('acks=1 and acks=all return the base offset once the batch is durable', () =>
   withTopic({}, async (client, cluster) => {
     for (const [i, acks] of [1, -1].entries()) {
       const answer = await produce(client, 'topic', batchOf(['a', 'b']), { acks });
@@ -55,7 +55,7 @@ test('acks 1 and all are answered with the offset of the first record, once it i
     }
   }));
 
-test('a request for very many partitions is not overtaken by the one behind it', () =>
+test('a request with very many partitions is not overtaken by the next request', () =>
   withTopic({}, async (client) => {
     const texts = Array.from({ length: 350 }, (_, index) => `${index}`);
     const partitionData = texts.map((text) => newPartitionProduceData({ records: batchOf([text]) }));
@@ -71,7 +71,7 @@ test('a request for very many partitions is not overtaken by the one behind it',
     assert.deepEqual(await values(client), [...texts, 'behind']);
   }));
 
-test('acks 0 is not answered, and the next request is', () =>
+test('acks=0 gets no response and does not affect the next request', () =>
   withTopic({}, async (client) => {
     client.send(produceRequest, produceTo('topic', 0, batchOf(['silent']), 0), PRODUCE_BY_NAME);
     client.send(produceRequest, produceTo('none', 0, batchOf(['refused']), 0), PRODUCE_BY_NAME);
@@ -79,7 +79,7 @@ test('acks 0 is not answered, and the next request is', () =>
     assert.deepEqual(await values(client), ['silent', 'loud']);
   }));
 
-test('other acks are refused', () =>
+test('rejects invalid acks values', () =>
   withTopic({}, async (client) => {
     for (const acks of [2, -2])
       assert.equal(
@@ -89,7 +89,7 @@ test('other acks are refused', () =>
     assert.deepEqual(await values(client), []);
   }));
 
-test('requests sent without waiting are appended and answered in order', () =>
+test('pipelined requests are appended and acknowledged in order', () =>
   withTopic({}, async (client) => {
     const answers = await Promise.all(
       Array.from({ length: 30 }, (_, i) => produce(client, 'topic', batchOf([`${i}`]))),
@@ -104,7 +104,7 @@ test('requests sent without waiting are appended and answered in order', () =>
     );
   }));
 
-test('a repeated batch of an idempotent producer is answered with its first offset and not stored again, after a power cut too', () =>
+test('a duplicate batch returns its original offset and is not stored again, even after a power failure', () =>
   withTopic({}, async (client, cluster) => {
     const id = await newProducerId(client);
     for (let i = 0; i < 5; i++)
@@ -125,7 +125,7 @@ test('a repeated batch of an idempotent producer is answered with its first offs
     assert.equal((await values(client)).length, 10);
   }));
 
-test('a batch and its repetition sent at once are answered together, when the first is durable', () =>
+test('a concurrent duplicate is acknowledged only once the original is durable', () =>
   withTopic({}, async (client, cluster) => {
     const id = await newProducerId(client);
     const other = await cluster.connect();
@@ -141,7 +141,7 @@ test('a batch and its repetition sent at once are answered together, when the fi
     assert.deepEqual(await values(client), ['x']);
   }));
 
-test('a batch with one missing before it, an older epoch, and a new epoch not from 0 are refused; then things go on', () =>
+test('rejects a sequence gap, an old epoch, and a new epoch that does not start at sequence 0', () =>
   withTopic({}, async (client) => {
     const id = await newProducerId(client);
     await produce(client, 'topic', sequenced(['a'], id, 0));
@@ -162,7 +162,7 @@ test('a batch with one missing before it, an older epoch, and a new epoch not fr
     assert.deepEqual(await values(client), ['a', 'b', 'n']);
   }));
 
-test('of a pipeline whose first batch is refused, no later sequence gets in', () =>
+test('a non-retriable rejection of the first batch does not block the next sequence of a new producer', () =>
   withTopic({ 'max.message.bytes': '200' }, async (client) => {
     const id = await newProducerId(client);
     const [large, next] = await Promise.all([
@@ -174,7 +174,7 @@ test('of a pipeline whose first batch is refused, no later sequence gets in', ()
     assert.equal(next.errorCode, ErrorCode.NONE);
   }));
 
-test('damaged, doubled, empty, oversized and foreign batches are refused with a reason, and nothing of them is kept', () =>
+test('rejects corrupt, multiple, empty, oversized and control batches with a message and stores nothing', () =>
   withTopic({ 'max.message.bytes': '1000' }, async (client) => {
     const one = batchOf(['a']);
     const damaged = batchOf(['a']);
@@ -182,20 +182,20 @@ test('damaged, doubled, empty, oversized and foreign batches are refused with a 
     const crc = batchOf(['a']);
     crc[BATCH_CRC_AT]! ^= 1;
     const cases: [string, Uint8Array | null, ErrorCode][] = [
-      ['damaged value', damaged, ErrorCode.CORRUPT_MESSAGE],
-      ['damaged CRC', crc, ErrorCode.CORRUPT_MESSAGE],
+      ['corrupt value', damaged, ErrorCode.CORRUPT_MESSAGE],
+      ['corrupt CRC', crc, ErrorCode.CORRUPT_MESSAGE],
       ['two batches', Buffer.concat([one, one]), ErrorCode.INVALID_RECORD],
       ['no bytes', new Uint8Array(0), ErrorCode.INVALID_RECORD],
       ['null', null, ErrorCode.INVALID_RECORD],
       ['too large', batchOf(['x'.repeat(1000)]), ErrorCode.MESSAGE_TOO_LARGE],
-      ['half a batch', one.subarray(0, 40), ErrorCode.INVALID_RECORD],
+      ['truncated batch', one.subarray(0, 40), ErrorCode.INVALID_RECORD],
       [
         'control batch',
         batchOf(['a'], { control: true, producerId: 1, producerEpoch: 0, baseSequence: 0 }),
         ErrorCode.INVALID_RECORD,
       ],
       [
-        'timestamp type of the log',
+        'LogAppendTime set by the client',
         batchOf(['a'], { logAppendTime: SOME_TIME }),
         ErrorCode.INVALID_TIMESTAMP,
       ],
@@ -208,7 +208,7 @@ test('damaged, doubled, empty, oversized and foreign batches are refused with a 
     assert.deepEqual(await values(client), []);
   }));
 
-test('with LogAppendTime the broker stamps the batch, says so, and repeats the stamp to a duplicate', () =>
+test('LogAppendTime is stored, returned, and repeated for a duplicate', () =>
   withTopic({ 'message.timestamp.type': 'LogAppendTime' }, async (client, cluster) => {
     const id = await newProducerId(client);
     const before = cluster.now();
@@ -224,7 +224,7 @@ test('with LogAppendTime the broker stamps the batch, says so, and repeats the s
     );
   }));
 
-test('timestamps beyond the bounds of the topic are refused, of single records within a batch too', () =>
+test('rejects a batch if any timestamp is outside the bounds of the topic', () =>
   withTopic(
     { 'message.timestamp.before.max.ms': '1000', 'message.timestamp.after.max.ms': '2000' },
     async (client, cluster) => {
@@ -240,7 +240,7 @@ test('timestamps beyond the bounds of the topic are refused, of single records w
     },
   ));
 
-test('a compacted topic takes only records with keys', () =>
+test('a compacted topic requires keys', () =>
   withTopic({ 'cleanup.policy': 'compact' }, async (client) => {
     assert.equal((await produce(client, 'topic', batchOf(['a']))).errorCode, ErrorCode.INVALID_RECORD);
     assert.equal(
@@ -250,7 +250,7 @@ test('a compacted topic takes only records with keys', () =>
     assert.equal((await produce(client, 'topic', batchOf(['a'], { keys: ['k'] }))).errorCode, ErrorCode.NONE);
   }));
 
-test('the records that are to blame for a refusal are named, in versions that can', () =>
+test('recordErrors lists the invalid records in versions that support it', () =>
   withTopic(
     {
       'cleanup.policy': 'compact',
@@ -290,7 +290,7 @@ test('the records that are to blame for a refusal are named, in versions that ca
     },
   ));
 
-test('unknown topics, partitions and ids have errors of their own; a topic is not made by producing', () =>
+test('unknown topics, partitions and topic IDs return errors, and Produce does not create topics', () =>
   withTopic({}, async (client) => {
     assert.equal(
       (await produce(client, 'none', batchOf(['a']))).errorCode,
@@ -322,7 +322,7 @@ test('unknown topics, partitions and ids have errors of their own; a topic is no
     }
   }));
 
-test("one partition's refusal leaves the others of the request alone", () =>
+test('an error in one partition does not affect the others in the request', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'topic', 3);
@@ -340,7 +340,7 @@ test("one partition's refusal leaves the others of the request alone", () =>
     assert.deepEqual(errors, [ErrorCode.NONE, ErrorCode.CORRUPT_MESSAGE, ErrorCode.NONE]);
   }));
 
-test('clients do not write to topics of the broker', () =>
+test('rejects writes to internal topics', () =>
   withTopic({}, async (client) => {
     await findCoordinator(client, 'g');
     assert.equal(
@@ -349,7 +349,7 @@ test('clients do not write to topics of the broker', () =>
     );
   }));
 
-test('the wrong broker of three says who leads', () =>
+test('a non-leader returns NOT_LEADER_OR_FOLLOWER with the current leader', () =>
   simulate({ brokers: 3 }, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'topic', 1, {}, 3);
@@ -375,7 +375,7 @@ test('the wrong broker of three says who leads', () =>
     );
   }));
 
-test('a full disk is KAFKA_STORAGE_ERROR; once there is space, everything goes on by itself', () =>
+test('a full disk returns KAFKA_STORAGE_ERROR, and writes resume once there is space', () =>
   withTopic({}, async (client, cluster) => {
     const id = await newProducerId(client);
     await produce(client, 'topic', sequenced(['before'], id, 0));
@@ -405,7 +405,7 @@ test('a full disk is KAFKA_STORAGE_ERROR; once there is space, everything goes o
     assert.equal(cluster.fatal, undefined);
   }));
 
-test('a commit that found no space leaves no trace: the same batches sent again are stored, each once', () =>
+test('batches that failed for lack of space are stored exactly once when retried', () =>
   withTopic({}, async (client, cluster) => {
     const id = await newProducerId(client);
     await produce(client, 'topic', sequenced(['a'], id, 0));
@@ -436,7 +436,7 @@ test('a commit that found no space leaves no trace: the same batches sent again 
     assert.equal(cluster.fatal, undefined);
   }));
 
-test('a failed sync acknowledges nothing and stops the broker with the reason', () =>
+test('a failed fsync acknowledges nothing and stops the broker', () =>
   withTopic({}, async (client, cluster) => {
     await produce(client, 'topic', batchOf(['kept']));
     cluster.disk.faults.fail({ operation: 'sync', times: Infinity });
@@ -453,7 +453,7 @@ function pick(answer: { errorCode: number; baseOffset: number }): [number, numbe
   return [answer.errorCode, answer.baseOffset];
 }
 
-test('acks=all asks for as many replicas as min.insync.replicas says; acks=1 does not', () =>
+test('min.insync.replicas applies to acks=all but not to acks=1', () =>
   withTopic({ 'min.insync.replicas': '2' }, async (client) => {
     const refused = await produce(client, 'topic', batchOf(['all']), { acks: -1 });
     assert.equal(refused.errorCode, ErrorCode.NOT_ENOUGH_REPLICAS);

@@ -23,7 +23,7 @@ import { reachedBroker } from '../image/broker-endpoint.ts';
 import type { Turns } from '../fairness/turns.ts';
 import type { RecordProblem } from '../partition/produce-problem.ts';
 import type { AppendOutcome } from '../partition/partition.ts';
-import { produce as guard } from './access/produce-guard.ts';
+import { produceGuard } from './access/produce-guard.ts';
 import { ledPartition, type LedPartition } from './led-partition.ts';
 import { RefusedAhead, sentBatch } from './refused-ahead.ts';
 import { transactionGate, transactionProblem } from './produce-transaction.ts';
@@ -41,7 +41,7 @@ const ALL_REPLICAS = -1;
 export const produce = defineApi<ProduceRequest, ProduceResponse>({
   request: produceRequest,
   response: produceResponse,
-  guard,
+guard: produceGuard,
   handle(services, context, request) {
     // Record the quota usage before appending, so that requests queued after this one do not start if it is
     // throttled.
@@ -146,12 +146,12 @@ function appendTo(
     refuse(answer, settle, error, message);
   };
   if (request.acks < -1 || request.acks > 1) {
-    return refused(ErrorCode.INVALID_REQUIRED_ACKS, `acks=${request.acks} is none of -1 (all), 0 and 1`);
+    return refused(ErrorCode.INVALID_REQUIRED_ACKS, `Invalid acks=${request.acks}. Valid values are -1 (all), 0 and 1.`);
   }
   if (name === undefined) return refused(ErrorCode.UNKNOWN_TOPIC_ID, null);
   const ahead = batch && refusedAhead.reason(connection, partitionName, batch, services.clock.monotonic());
   if (ahead !== undefined)
-    return refuse(answer, settle, ahead, 'A batch before this one was refused; all are to be sent again.');
+    return refuse(answer, settle, ahead, 'An earlier batch was rejected. Resend all batches in order.');
   const led = ledPartition(services, name, data.index);
   if (led.partition === undefined) {
     if (context.apiVersion >= LEADER_VERSION) nameLeader(services, context, led, answer, response);
@@ -160,7 +160,7 @@ function appendTo(
   if (led.topic?.internal) {
     return refused(
       ErrorCode.INVALID_TOPIC_EXCEPTION,
-      `The topic ${name} is the broker's own; clients do not write to it.`,
+      `Cannot produce to the internal topic ${name}.`,
     );
   }
   if (services.logs.readOnly === true)
@@ -171,7 +171,7 @@ function appendTo(
   if (request.acks === ALL_REPLICAS && image.replicas.length < partition.config.minInsyncReplicas) {
     return refused(
       ErrorCode.NOT_ENOUGH_REPLICAS,
-      `There are ${image.replicas.length} replicas, min.insync.replicas asks for ${partition.config.minInsyncReplicas}.`,
+      `The partition has ${image.replicas.length} replicas, but min.insync.replicas is ` + `${partition.config.minInsyncReplicas}.`,
     );
   }
   const gate = transactionGate(services, context.apiVersion, request.transactionalId, records, {

@@ -26,10 +26,10 @@ const counted =
   };
 
 const LIES: Readonly<Record<string, Change>> = {
-  'more records than there are': counted(3),
+  'record count too high': counted(3),
   'two billion records': counted(2 ** 31 - 1),
-  'fewer records than there are': counted(1),
-  'nothing that is a record': (batch) => {
+  'record count too low': counted(1),
+  'garbage instead of records': (batch) => {
     for (let at = RECORD_BATCH_OVERHEAD; at < batch.byteLength; at++) batch.setUint8(at, 0x55);
   },
 };
@@ -44,7 +44,7 @@ function changed(codec: CodecName, change: Change): Uint8Array {
 }
 
 for (const codec of CODEC_NAMES) {
-  test(`${codec}: a batch that lies about its records is INVALID_RECORD, and takes no offset`, () =>
+  test(`${codec}: a batch whose header does not match its records gets INVALID_RECORD and no offset`, () =>
     simulate({}, async (cluster) => {
       const client = await cluster.connect();
       await createTopic(client, 'topic', 1, {});
@@ -62,7 +62,7 @@ for (const codec of CODEC_NAMES) {
     }));
 }
 
-test('timestamps beyond 2^53 are INVALID_TIMESTAMP, or made right where only the header has one', () =>
+test('a base timestamp above 2^53 is rejected, and such a max timestamp is corrected', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'topic', 1, {});

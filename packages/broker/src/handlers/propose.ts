@@ -29,7 +29,7 @@ export async function propose<Answer>(
     if (!(error instanceof MetadataError)) throw error;
     if (error.code === 'FULL')
       return { answer: undefined, failure: refusal(ErrorCode.POLICY_VIOLATION, error.message) };
-    services.logger.error({ err: error }, 'a change of the metadata could not be stored');
+    services.logger.error({ event: 'metadata.write_failed', err: error }, 'failed to store a metadata change');
     return { answer: undefined, failure: refusal(ErrorCode.KAFKA_STORAGE_ERROR, error.message) };
   }
 }

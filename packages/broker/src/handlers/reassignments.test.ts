@@ -91,7 +91,7 @@ async function twoLeaders(cluster: SimulatedCluster) {
   };
 }
 
-test('what was written before, while and after a partition moves is all at its new leader', () =>
+test('the new leader has all records acknowledged before, during and after a reassignment', () =>
   simulate({ brokers: 3 }, async (cluster) => {
     await createTopic(await cluster.connect(), 'topic');
     const { before, after, target } = await twoLeaders(cluster);
@@ -120,7 +120,7 @@ test('what was written before, while and after a partition moves is all at its n
     ]);
   }));
 
-test('a fetch that waits at the old leader is sent to the new one at once', () =>
+test('a delayed fetch on the old leader fails immediately with NOT_LEADER_OR_FOLLOWER', () =>
   simulate({ brokers: 3 }, async (cluster) => {
     await createTopic(await cluster.connect(), 'topic');
     const { before, after, target } = await twoLeaders(cluster);
@@ -134,7 +134,7 @@ test('a fetch that waits at the old leader is sent to the new one at once', () =
     assert.equal((await fetch(after, 'topic', 0)).errorCode, ErrorCode.NONE);
   }));
 
-test('an idempotent producer goes on at the new leader: nothing twice, nothing missing', () =>
+test('an idempotent producer continues on the new leader without duplicates or gaps', () =>
   simulate({ brokers: 3 }, async (cluster) => {
     await createTopic(await cluster.connect(), 'topic');
     const { before, after, target } = await twoLeaders(cluster);
@@ -148,7 +148,7 @@ test('an idempotent producer goes on at the new leader: nothing twice, nothing m
     assert.deepEqual(await values(after), ['a', 'b']);
   }));
 
-test('a group follows its partition of __consumer_offsets', () =>
+test('the group coordinator moves with its partition of __consumer_offsets', () =>
   simulate({ brokers: 3 }, async (cluster) => {
     const any = await cluster.connect();
     await createTopic(any, 'topic');
@@ -169,7 +169,7 @@ test('a group follows its partition of __consumer_offsets', () =>
     assert.equal(await commitOffset(now, member, 'topic', 0, 8), ErrorCode.NONE);
   }));
 
-test('a transaction goes on when its partition moves, and ends when its coordinator has moved', () =>
+test('a transaction commits after both its partition and its coordinator have moved', () =>
   simulate({ brokers: 3, settings: ['transaction.state.log.num.partitions=4'] }, async (cluster) => {
     const any = await cluster.connect();
     await createTopic(any, 'topic');
@@ -198,7 +198,7 @@ test('a transaction goes on when its partition moves, and ends when its coordina
     assert.deepEqual(await committed(), ['a', 'b']);
   }));
 
-test('a move that only changes the order of replicas leaves the leader, until an election is asked for', () =>
+test('reordering the replicas keeps the leader until a preferred election', () =>
   simulate({ brokers: 3 }, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'topic', 1, {}, 3);
@@ -217,7 +217,7 @@ test('a move that only changes the order of replicas leaves the leader, until an
     assert.equal(await reassign(client, 'topic', null), 'NO_REASSIGNMENT_IN_PROGRESS');
   }));
 
-test('a replica can be sent to the log directory where it is, and to no other', () =>
+test('AlterReplicaLogDirs accepts only the current log directory', () =>
   simulate({ brokers: 3 }, async (cluster) => {
     const client = await cluster.connect();
     const here = cluster.running.brokers[0]!.id;

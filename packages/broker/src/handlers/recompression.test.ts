@@ -42,7 +42,7 @@ async function codecs(client: SimulatedClient): Promise<CodecName[]> {
 }
 
 for (const type of ['uncompressed', 'gzip', 'snappy', 'lz4', 'zstd']) {
-  test(`compression.type=${type}: every batch is kept in it, with its records, and survives a power cut`, () =>
+  test(`compression.type=${type}: batches of every codec are converted and survive a power failure`, () =>
     withTopic({ 'compression.type': type }, async (client, cluster) => {
       for (const codec of CODEC_NAMES) {
         const answer = await produce(client, 'topic', batchOf([`from ${codec}`, 'two'], { codec }));
@@ -60,7 +60,7 @@ for (const type of ['uncompressed', 'gzip', 'snappy', 'lz4', 'zstd']) {
     }));
 }
 
-test('sequences of idempotent producers hold through recompression, repetitions too', () =>
+test('sequence checks and deduplication work with recompression', () =>
   withTopic({ 'compression.type': 'zstd' }, async (client) => {
     const id = await newProducerId(client);
     const first = await produce(client, 'topic', sequenced(['a', 'b'], id, 0));
@@ -74,7 +74,7 @@ test('sequences of idempotent producers hold through recompression, repetitions 
     );
   }));
 
-test('LogAppendTime stamps a batch that was recompressed', () =>
+test('LogAppendTime applies to a recompressed batch', () =>
   withTopic({ 'compression.type': 'gzip', 'message.timestamp.type': 'LogAppendTime' }, async (client) => {
     const answer = await produce(client, 'topic', batchOf(['a', 'b'], { timestamps: [1, 2] }));
     const { records } = await fetch(client, 'topic', 0);
@@ -82,7 +82,7 @@ test('LogAppendTime stamps a batch that was recompressed', () =>
     assert.ok(recordsIn(records).every(({ timestamp }) => timestamp === answer.logAppendTimeMs));
   }));
 
-test('a change of compression.type holds from the next batch on', () =>
+test('a change of compression.type applies from the next batch', () =>
   withTopic({ 'compression.type': 'snappy' }, async (client, cluster) => {
     await produce(client, 'topic', batchOf(['a']));
     const { topicConfigs } = cluster.running.brokers[0]!.services.metadata.image;
@@ -97,7 +97,7 @@ test('a change of compression.type holds from the next batch on', () =>
     assert.deepEqual(await codecs(client), ['snappy', 'gzip']);
   }));
 
-test('a batch that does not decompress is INVALID_RECORD, and nothing of it is there', () =>
+test('a batch that cannot be decompressed or parsed gets INVALID_RECORD and is not stored', () =>
   withTopic({ 'compression.type': 'gzip' }, async (client) => {
     const damaged = buildBatch({
       codec: 'zstd',
@@ -125,7 +125,7 @@ function sized(bytes: number): Uint8Array {
   }
 }
 
-test('max.message.bytes takes a batch of exactly that size and none above it, before and after recompression', () =>
+test('max.message.bytes is an inclusive limit, checked before and after recompression', () =>
   withTopic({ 'max.message.bytes': '1000' }, async (client) => {
     assert.equal((await produce(client, 'topic', sized(1000))).errorCode, ErrorCode.NONE);
     assert.equal((await produce(client, 'topic', sized(1001))).errorCode, ErrorCode.MESSAGE_TOO_LARGE);
@@ -138,16 +138,16 @@ test('max.message.bytes takes a batch of exactly that size and none above it, be
     assert.equal((await produce(client, 'plain', packed)).errorCode, ErrorCode.MESSAGE_TOO_LARGE);
     await createTopic(client, 'packed', 1, { 'max.message.bytes': '1000', 'compression.type': 'gzip' });
     const loose = await produce(client, 'packed', batchOf(['x'.repeat(2000)]));
-    assert.equal(loose.errorCode, ErrorCode.MESSAGE_TOO_LARGE, 'though it would fit in gzip, as in Kafka');
+    assert.equal(loose.errorCode, ErrorCode.MESSAGE_TOO_LARGE, 'rejected even though it would fit after compression, as in Kafka');
   }));
 
-test('a batch that is longer than a segment is RECORD_LIST_TOO_LARGE', () =>
+test('a batch larger than a segment gets RECORD_LIST_TOO_LARGE', () =>
   withTopic({ 'internal.segment.bytes': '3000' }, async (client) => {
     assert.equal((await produce(client, 'topic', sized(3000))).errorCode, ErrorCode.NONE);
     assert.equal((await produce(client, 'topic', sized(3001))).errorCode, ErrorCode.RECORD_LIST_TOO_LARGE);
   }));
 
-test('offsets are given by the broker: a batch that brings its own is INVALID_RECORD', () =>
+test('a batch with a non-zero base offset gets INVALID_RECORD', () =>
   withTopic({}, async (client) => {
     assert.equal(
       (await produce(client, 'topic', batchOf(['a'], { baseOffset: 7 }))).errorCode,
@@ -155,7 +155,7 @@ test('offsets are given by the broker: a batch that brings its own is INVALID_RE
     );
   }));
 
-test('a fetch gives whole batches: the first whatever its size, others as far as the limits reach', () =>
+test('a fetch returns whole batches: the first regardless of size, and more up to the limits', () =>
   withTopic(
     {},
     async (client) => {

@@ -9,7 +9,7 @@ import { RefusedAhead, sentBatch } from './refused-ahead.ts';
 
 const { NONE, NOT_ENOUGH_REPLICAS, NOT_LEADER_OR_FOLLOWER, MESSAGE_TOO_LARGE } = ErrorCode;
 
-test('what was on its way behind a refused batch is refused alike, until that one comes again', () =>
+test('batches after a rejected batch get the same error until that batch is resent', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'topic', 1, { 'min.insync.replicas': '2' });
@@ -18,11 +18,11 @@ test('what was on its way behind a refused batch is refused alike, until that on
       (await produce(client, 'topic', sequenced([`${sequence}`], id, sequence), { acks: -1 })).errorCode;
     assert.equal(await send(0), NOT_ENOUGH_REPLICAS);
     await setConfig(client, topicResource('topic'), 'min.insync.replicas', '1');
-    assert.equal(await send(1), NOT_ENOUGH_REPLICAS, 'of a producer that it does not know it would be taken');
+    assert.equal(await send(1), NOT_ENOUGH_REPLICAS, 'without the tracker, an unknown producer could start at sequence 1');
     assert.deepEqual([await send(0), await send(1)], [NONE, NONE]);
   }));
 
-test('only errors that pass are told again: to four batches of the same partition and epoch, for half a second', () => {
+test('repeats only retriable errors, for up to four batches of the same partition and epoch within 500 ms', () => {
   const connection = {};
   const batch = (sequence: number, epoch = 0) => ({ producerId: 7, epoch, sequence });
   const after = (error: ErrorCode) => {
@@ -33,7 +33,7 @@ test('only errors that pass are told again: to four batches of the same partitio
   };
   assert.equal(after(MESSAGE_TOO_LARGE)(6), undefined);
   assert.equal(after(NOT_LEADER_OR_FOLLOWER)(6), NOT_LEADER_OR_FOLLOWER);
-  assert.equal(after(NOT_LEADER_OR_FOLLOWER)(4), undefined, 'it lies before');
+  assert.equal(after(NOT_LEADER_OR_FOLLOWER)(4), undefined, 'an earlier sequence is not affected');
   assert.equal(after(NOT_LEADER_OR_FOLLOWER)(6, { partition: 'a/1' }), undefined);
   assert.equal(after(NOT_LEADER_OR_FOLLOWER)(0, { epoch: 1 }), undefined);
   assert.equal(after(NOT_LEADER_OR_FOLLOWER)(6, { from: {} }), undefined);
@@ -45,7 +45,7 @@ test('only errors that pass are told again: to four batches of the same partitio
   );
 });
 
-test('sequences that begin anew lie behind the last ones', () => {
+test('a wrapped sequence counts as later', () => {
   const refused = new RefusedAhead();
   const last = { producerId: 7, epoch: 0, sequence: 0x7fff_ffff };
   refused.note(refused, 'a/0', last, NOT_LEADER_OR_FOLLOWER, 0);
@@ -53,13 +53,13 @@ test('sequences that begin anew lie behind the last ones', () => {
   assert.equal(reason, NOT_LEADER_OR_FOLLOWER);
 });
 
-test('bytes that are no batch, or one without a producer, name none', () => {
+test('a truncated batch or one without a producer ID has no identity', () => {
   assert.equal(sentBatch(new Uint8Array(10)), undefined);
   assert.equal(sentBatch(sequenced(['a'], -1, -1)), undefined);
   assert.deepEqual(sentBatch(sequenced(['a'], 3, 9, 2)), { producerId: 3, epoch: 2, sequence: 9 });
 });
 
-test('a name that no topic can have is not kept', () => {
+test('an overlong topic name is not tracked', () => {
   const refused = new RefusedAhead();
   const [name, batch] = ['x'.repeat(30_000), { producerId: 7, epoch: 0, sequence: 0 }];
   refused.note(refused, name, batch, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, 0);

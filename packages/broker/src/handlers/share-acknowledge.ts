@@ -13,7 +13,7 @@ import {
 import { reachedBroker } from '../image/broker-endpoint.ts';
 import { uuidFromString } from '@moldau/protocol/uuid.ts';
 import { FINAL_EPOCH } from '../share/share-sessions.ts';
-import { shareAcknowledge as guard } from './access/share-guards.ts';
+import { shareAcknowledgeGuard } from './access/share-guards.ts';
 import { isGroupProtocolEnabled } from './group-protocols.ts';
 import { defineApi, type RequestContext, type Services } from './services.ts';
 import { acknowledge, askedPartitions, sessionOf, type Acknowledged } from './share/share-session-request.ts';
@@ -21,7 +21,7 @@ import { acknowledge, askedPartitions, sessionOf, type Acknowledged } from './sh
 export const shareAcknowledge = defineApi<ShareAcknowledgeRequest, ShareAcknowledgeResponse>({
   request: shareAcknowledgeRequest,
   response: shareAcknowledgeResponse,
-  guard,
+guard: shareAcknowledgeGuard,
   async handle(services, context, request) {
     if (!isGroupProtocolEnabled(services, 'share'))
       return newShareAcknowledgeResponse({ errorCode: ErrorCode.UNSUPPORTED_VERSION });
@@ -29,7 +29,7 @@ export const shareAcknowledge = defineApi<ShareAcknowledgeRequest, ShareAcknowle
     if (groupId === null || !memberId)
       return newShareAcknowledgeResponse({
         errorCode: ErrorCode.INVALID_REQUEST,
-        errorMessage: 'Groups and members have ids.',
+        errorMessage: 'The group ID and member ID are required.',
       });
     const session = sessionOf(services, context, { groupId, memberId, shareSessionEpoch }, false);
     if (typeof session === 'number') return newShareAcknowledgeResponse({ errorCode: session });

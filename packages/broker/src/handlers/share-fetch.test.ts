@@ -40,7 +40,7 @@ function withMembers(
   });
 }
 
-test('a record that one member has accepted is never seen by another, also after a crash', () =>
+test('an accepted record is never redelivered, even after a crash', () =>
   withMembers(async ({ cluster, producer, first, second }) => {
     await produce(producer, 'jobs', batchOf(['a', 'b']));
     await produce(producer, 'jobs', batchOf(['c']));
@@ -52,19 +52,19 @@ test('a record that one member has accepted is never seen by another, also after
     cluster.processCrash();
     await cluster.start();
     const third = await ShareMember.of(await cluster.connect(), 'jobs', 3);
-    assert.equal(await third.take(), 'b x2, c x1', 'what was under way is delivered again');
+    assert.equal(await third.take(), 'b x2, c x1', 'in-flight records are redelivered');
   }));
 
-test('a member waits for records; each is delivered to one of those that wait', () =>
+test('each new record goes to exactly one waiting member', () =>
   withMembers(async ({ producer, first, second }) => {
     const waiting = [first, second].map((member) => member.take([], { maxWaitMs: 60_000, maxRecords: 1 }));
     await produce(producer, 'jobs', batchOf(['a']));
     await produce(producer, 'jobs', batchOf(['b']));
     assert.deepEqual((await Promise.all(waiting)).toSorted(), ['a x1', 'b x1']);
-    assert.equal(await first.take([], { maxWaitMs: 100 }), '', 'time is up');
+    assert.equal(await first.take([], { maxWaitMs: 100 }), '', 'the wait times out');
   }));
 
-test('who waits gets what another gives back, and what he lost by time', () =>
+test('a waiting member gets records that another member released or whose lock expired', () =>
   withMembers(async ({ cluster, producer, first, second }) => {
     await produce(producer, 'jobs', batchOf(['a', 'b']));
     assert.equal(await first.take(), 'a x1, b x1');
@@ -79,7 +79,7 @@ test('who waits gets what another gives back, and what he lost by time', () =>
     assert.equal(late.responses[0]?.partitions[0]?.errorCode, ErrorCode.INVALID_RECORD_STATE);
   }));
 
-test('a session that ends gives back what its member has, and so does a connection that is lost', () =>
+test('closing a session or its connection releases the acquired records', () =>
   withMembers(async ({ cluster, producer, first, second }) => {
     await produce(producer, 'jobs', batchOf(['a']));
     await first.take();
@@ -90,15 +90,15 @@ test('a session that ends gives back what its member has, and so does a connecti
     assert.equal(await third.take([], { maxWaitMs: 1000 }), 'a x3');
   }));
 
-test('record_limit gives no more records than were asked for, and the whole batch to read them from', () =>
+test('record_limit acquires at most maxRecords, even within a batch', () =>
   withMembers(async ({ producer, first, second }) => {
     await produce(producer, 'jobs', batchOf(['a', 'b', 'c']));
-    assert.equal(await first.take([], { maxBytes: 0 }), '', 'who has no room for any gets none');
+    assert.equal(await first.take([], { maxBytes: 0 }), '', 'maxBytes=0 acquires nothing');
     assert.equal(await first.take([], { maxRecords: 2, shareAcquireMode: 1 }), 'a x1, b x1');
     assert.equal(await second.take([], { maxRecords: 2, shareAcquireMode: 1 }), 'c x1');
   }));
 
-test('a record that nobody accepts is given up after so many deliveries, and that is told', () =>
+test('a record is archived and logged when it reaches the delivery limit', () =>
   withMembers(async ({ cluster, producer, first }) => {
     await produce(producer, 'jobs', batchOf(['poison']));
     await produce(producer, 'jobs', batchOf(['good']));
@@ -106,10 +106,10 @@ test('a record that nobody accepts is given up after so many deliveries, and tha
     for (const count of [2, 3, 4, 5])
       assert.equal(await first.take(said('0 0 2'), { maxRecords: 1 }), `poison x${count}`);
     assert.equal(await first.take(said('0 0 2')), 'good x1');
-    assert.match(cluster.logged.join('\n'), /given up records/);
+    assert.match(cluster.logged.join('\n'), /delivery limit reached/);
   }));
 
-test('requests that make no sense, and sessions that there are not', () =>
+test('rejects invalid requests, unknown sessions and wrong epochs', () =>
   withMembers(async ({ first }) => {
     const errorOf = async (epoch: number, how = {}): Promise<number> => {
       first.epoch = epoch;
@@ -132,7 +132,7 @@ test('requests that make no sense, and sessions that there are not', () =>
     assert.equal((await first.acknowledge([])).errorCode, ErrorCode.INVALID_SHARE_SESSION_EPOCH);
   }));
 
-test('of a partition that is named twice only what was said last counts', () =>
+test('the last entry wins if a partition is listed twice', () =>
   withMembers(async ({ producer, first }) => {
     await produce(producer, 'jobs', batchOf(['a', 'b']));
     await first.take();
@@ -145,7 +145,7 @@ test('of a partition that is named twice only what was said last counts', () =>
     assert.equal(recordsOf(answer), 'a x2, b x2', 'released, not accepted');
   }));
 
-test('a group that reads what is committed waits for the end of transactions, and never gets aborted ones', () =>
+test('a read_committed group waits for transactions to end and skips aborted records', () =>
   withMembers(async ({ cluster, producer: client, first, second }) => {
     const group = { resourceType: ConfigResourceType.GROUP, resourceName: first.groupId };
     assert.equal(await setConfig(client, group, 'share.isolation.level', 'read_committed'), ErrorCode.NONE);

@@ -19,7 +19,7 @@ import {
   type SessionPartition,
   type ShareSession,
 } from '../share/share-sessions.ts';
-import { shareFetch as guard } from './access/share-guards.ts';
+import { shareFetchGuard } from './access/share-guards.ts';
 import { isGroupProtocolEnabled } from './group-protocols.ts';
 import { defineApi, type RequestContext, type Services } from './services.ts';
 import {
@@ -37,20 +37,20 @@ const RECORD_LIMIT = 1;
 export const shareFetch = defineApi<ShareFetchRequest, ShareFetchResponse>({
   request: shareFetchRequest,
   response: shareFetchResponse,
-  guard,
+guard: shareFetchGuard,
   async handle(services, context, request) {
     const { groupId, memberId, shareSessionEpoch: epoch } = request;
     const failed = (errorCode: ErrorCode, errorMessage: string | null = null): ShareFetchResponse =>
       newShareFetchResponse({ errorCode, errorMessage });
     if (!isGroupProtocolEnabled(services, 'share')) return failed(ErrorCode.UNSUPPORTED_VERSION);
     if (groupId === null || !memberId)
-      return failed(ErrorCode.INVALID_REQUEST, 'Groups and members have ids.');
+      return failed(ErrorCode.INVALID_REQUEST, 'The group ID and member ID are required.');
     const { maxWaitMs, minBytes, maxBytes, maxRecords } = request;
     if (request.isRenewAck && [maxWaitMs, minBytes, maxBytes, maxRecords].some((limit) => limit !== 0))
-      return failed(ErrorCode.INVALID_REQUEST, 'Who renews locks asks for no records.');
+      return failed(ErrorCode.INVALID_REQUEST, 'A renew acknowledgement must set maxWaitMs, minBytes, maxBytes and maxRecords to 0.');
     const asked = await askedPartitions(services, context, request.topics);
     if (epoch === INITIAL_EPOCH && asked.some(({ batches }) => batches.length > 0))
-      return failed(ErrorCode.INVALID_REQUEST, 'A new share session has nothing to acknowledge.');
+      return failed(ErrorCode.INVALID_REQUEST, 'The first request of a share session must not contain acknowledgements.');
     const session = sessionOf(services, context, { groupId, memberId, shareSessionEpoch: epoch }, true);
     if (typeof session === 'number') return failed(session);
     const added = await changePartitions(services, context, session, request, asked);

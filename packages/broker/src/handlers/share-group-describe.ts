@@ -7,7 +7,7 @@ import {
   type ShareGroupDescribeRequest,
   type ShareGroupDescribeResponse,
 } from '@moldau/protocol/generated/share-group-describe.ts';
-import { shareGroupDescribe as guard } from './access/share-guards.ts';
+import { shareGroupDescribeGuard } from './access/share-guards.ts';
 import { GROUP_OPERATIONS } from './authorized-operations.ts';
 import { isGroupProtocolEnabled } from './group-protocols.ts';
 import { defineApi } from './services.ts';
@@ -15,7 +15,7 @@ import { defineApi } from './services.ts';
 export const shareGroupDescribe = defineApi<ShareGroupDescribeRequest, ShareGroupDescribeResponse>({
   request: shareGroupDescribeRequest,
   response: shareGroupDescribeResponse,
-  guard,
+guard: shareGroupDescribeGuard,
   pieces: { levels: [{ asked: 'groupIds', answered: 'groups', by: [] }], size: 100 },
   async handle(services, _context, request) {
     if (!isGroupProtocolEnabled(services, 'share')) {

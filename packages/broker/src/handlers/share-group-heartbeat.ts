@@ -7,7 +7,7 @@ import {
   type ShareGroupHeartbeatRequest,
   type ShareGroupHeartbeatResponse,
 } from '@moldau/protocol/generated/share-group-heartbeat.ts';
-import { shareGroupHeartbeat as guard } from './access/share-guards.ts';
+import { shareGroupHeartbeatGuard } from './access/share-guards.ts';
 import { isGroupProtocolEnabled } from './group-protocols.ts';
 import { defineApi } from './services.ts';
 
@@ -15,7 +15,7 @@ export const shareGroupHeartbeat = defineApi<ShareGroupHeartbeatRequest, ShareGr
   request: shareGroupHeartbeatRequest,
   response: shareGroupHeartbeatResponse,
   tooLong: newShareGroupHeartbeatResponse,
-  guard,
+guard: shareGroupHeartbeatGuard,
   handle: (services, context, request) =>
     isGroupProtocolEnabled(services, 'share')
       ? services.groups.shareGroupHeartbeat(request, context)

@@ -24,9 +24,9 @@ import {
 } from '@moldau/protocol/generated/describe-share-group-offsets.ts';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
-  alterShareGroupOffsets as alterGuard,
-  deleteShareGroupOffsets as deleteGuard,
-  describeShareGroupOffsets as describeGuard,
+  alterShareGroupOffsetsGuard,
+  deleteShareGroupOffsetsGuard,
+  describeShareGroupOffsetsGuard,
 } from './access/share-offset-guards.ts';
 import type { Level } from './in-pieces.ts';
 import { isGroupProtocolEnabled } from './group-protocols.ts';
@@ -43,7 +43,7 @@ export const describeShareGroupOffsets = defineApi<
 >({
   request: describeShareGroupOffsetsRequest,
   response: describeShareGroupOffsetsResponse,
-  guard: describeGuard,
+  guard: describeShareGroupOffsetsGuard,
   pieces: {
     levels: [
       { asked: 'groups', answered: 'groups', by: ['groupId'] },
@@ -68,7 +68,7 @@ export const alterShareGroupOffsets = defineApi<
 >({
   request: alterShareGroupOffsetsRequest,
   response: alterShareGroupOffsetsResponse,
-  guard: alterGuard,
+  guard: alterShareGroupOffsetsGuard,
   pieces: {
     levels: [
       { ...TOPIC, answered: 'responses' },
@@ -88,7 +88,7 @@ export const deleteShareGroupOffsets = defineApi<
 >({
   request: deleteShareGroupOffsetsRequest,
   response: deleteShareGroupOffsetsResponse,
-  guard: deleteGuard,
+  guard: deleteShareGroupOffsetsGuard,
   pieces: { levels: [{ ...TOPIC, answered: 'responses' }], size: SIZE },
   handle: (services, _context, request) =>
     isGroupProtocolEnabled(services, 'share')

@@ -64,19 +64,19 @@ async function describe(client: SimulatedClient): Promise<string> {
   return [group?.errorCode === 0 ? group.groupState : 'none', ...(members ?? []).toSorted()].join(', ');
 }
 
-test('members join, share the partitions, leave, and are taken for gone; a crash loses none of them', () =>
+test('members join, share partitions, leave and expire, and membership survives a crash', () =>
   simulate({}, async (cluster) => {
     let client = await cluster.connect();
     await createTopic(client, 'jobs', 2);
     await findCoordinator(client, GROUP);
     assert.equal(await beat(client, 'a', 5), 'GROUP_ID_NOT_FOUND');
-    assert.equal(await beat(client, 'a', 0), 'epoch 3: 0 1', 'at once');
+    assert.equal(await beat(client, 'a', 0), 'epoch 3: 0 1', 'assigned in the first heartbeat');
     assert.equal(await beat(client, 'a', 3), 'epoch 3');
     assert.equal(await beat(client, 'a', 9), 'FENCED_MEMBER_EPOCH');
     await cluster.sleep(1_000);
     assert.equal(await beat(client, 'b', 0), 'epoch 4: 1');
     assert.equal(await beat(client, 'a', 3), 'epoch 4: 0');
-    assert.equal(await beat(client, 'a', 3), 'epoch 4: 0', 'the answer got lost');
+    assert.equal(await beat(client, 'a', 3), 'epoch 4: 0', 'a retry after a lost response gets the same assignment');
     assert.equal(await describe(client), 'Stable, a jobs 0, b jobs 1');
     cluster.processCrash();
     await cluster.start();
@@ -89,7 +89,7 @@ test('members join, share the partitions, leave, and are taken for gone; a crash
     assert.equal(await beat(client, 'a', 5), 'UNKNOWN_MEMBER_ID');
   }));
 
-test('a topic that is deleted and made again is another one, of which the group knows nothing', () =>
+test('a recreated topic is treated as a new topic', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'jobs', 2);
@@ -110,7 +110,7 @@ test('a topic that is deleted and made again is another one, of which the group 
     assert.equal(offsets.groups[0]?.topics.length, 1);
   }));
 
-test('a group that nobody has joined yet can be told where it is to begin', () =>
+test('offsets can be set for a group that has never had members', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'jobs');
@@ -126,7 +126,7 @@ test('a group that nobody has joined yet can be told where it is to begin', () =
     assert.equal(await member.take([], { maxRecords: 1, shareAcquireMode: 1 }), 'b x1');
   }));
 
-test('one kind of group does not become another; a share group is listed, moved and deleted', () =>
+test('a share group can be listed, and once empty can have its offsets altered and be deleted', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'jobs');

@@ -7,7 +7,7 @@ import {
   type StreamsGroupDescribeRequest,
   type StreamsGroupDescribeResponse,
 } from '@moldau/protocol/generated/streams-group-describe.ts';
-import { streamsGroupDescribe as guard } from './access/streams-guards.ts';
+import { streamsGroupDescribeGuard } from './access/streams-guards.ts';
 import { GROUP_OPERATIONS } from './authorized-operations.ts';
 import { isGroupProtocolEnabled } from './group-protocols.ts';
 import { defineApi } from './services.ts';
@@ -15,7 +15,7 @@ import { defineApi } from './services.ts';
 export const streamsGroupDescribe = defineApi<StreamsGroupDescribeRequest, StreamsGroupDescribeResponse>({
   request: streamsGroupDescribeRequest,
   response: streamsGroupDescribeResponse,
-  guard,
+guard: streamsGroupDescribeGuard,
   pieces: { levels: [{ asked: 'groupIds', answered: 'groups', by: [] }], size: 100 },
   async handle(services, _context, request) {
     if (!isGroupProtocolEnabled(services, 'streams')) {

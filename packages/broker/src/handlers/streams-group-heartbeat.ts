@@ -9,7 +9,7 @@ import {
   type StreamsGroupHeartbeatResponse,
 } from '@moldau/protocol/generated/streams-group-heartbeat.ts';
 import { isMissingInternalTopics } from '../coordinator/group/streams/streams-status.ts';
-import { streamsGroupHeartbeat as guard } from './access/streams-guards.ts';
+import { streamsGroupHeartbeatGuard } from './access/streams-guards.ts';
 import { isGroupProtocolEnabled } from './group-protocols.ts';
 import { defineApi } from './services.ts';
 import { makeStreamsTopics } from './streams-internal-topics.ts';
@@ -18,7 +18,7 @@ export const streamsGroupHeartbeat = defineApi<StreamsGroupHeartbeatRequest, Str
   request: streamsGroupHeartbeatRequest,
   response: streamsGroupHeartbeatResponse,
   tooLong: newStreamsGroupHeartbeatResponse,
-  guard,
+guard: streamsGroupHeartbeatGuard,
   async handle(services, context, request) {
     if (!isGroupProtocolEnabled(services, 'streams'))
       return newStreamsGroupHeartbeatResponse({ errorCode: ErrorCode.UNSUPPORTED_VERSION });

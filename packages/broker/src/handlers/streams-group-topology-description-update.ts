@@ -1,25 +1,25 @@
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
-  newStreamsGroupTopologyDescriptionUpdateResponse as newResponse,
+  newStreamsGroupTopologyDescriptionUpdateResponse,
   streamsGroupTopologyDescriptionUpdateRequest,
   streamsGroupTopologyDescriptionUpdateResponse,
-  type StreamsGroupTopologyDescriptionUpdateRequest as Request,
-  type StreamsGroupTopologyDescriptionUpdateResponse as Response,
+  type StreamsGroupTopologyDescriptionUpdateRequest,
+  type StreamsGroupTopologyDescriptionUpdateResponse,
 } from '@moldau/protocol/generated/streams-group-topology-description-update.ts';
-import { streamsGroupTopologyDescriptionUpdate as guard } from './access/streams-guards.ts';
+import { streamsGroupTopologyDescriptionUpdateGuard } from './access/streams-guards.ts';
 import { isGroupProtocolEnabled } from './group-protocols.ts';
 import { defineApi } from './services.ts';
 
-export const streamsGroupTopologyDescriptionUpdate = defineApi<Request, Response>({
+export const streamsGroupTopologyDescriptionUpdate = defineApi<StreamsGroupTopologyDescriptionUpdateRequest, StreamsGroupTopologyDescriptionUpdateResponse>({
   request: streamsGroupTopologyDescriptionUpdateRequest,
   response: streamsGroupTopologyDescriptionUpdateResponse,
-  guard,
+guard: streamsGroupTopologyDescriptionUpdateGuard,
   handle(services, _context, request) {
     const { groups, settings } = services;
     const errorCode = ErrorCode.UNSUPPORTED_VERSION;
-    if (!isGroupProtocolEnabled(services, 'streams')) return newResponse({ errorCode });
+    if (!isGroupProtocolEnabled(services, 'streams')) return newStreamsGroupTopologyDescriptionUpdateResponse({ errorCode });
     if (!settings.streams.storesDescriptions)
-      return newResponse({
+      return newStreamsGroupTopologyDescriptionUpdateResponse({
         errorCode,
         errorMessage: 'The broker has no streams group topology description plugin configured.',
       });

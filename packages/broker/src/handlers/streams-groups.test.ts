@@ -60,7 +60,7 @@ async function beat(
 
 const imageOf = (cluster: SimulatedCluster) => cluster.running.brokers[0]!.services.metadata.image;
 
-test('a program gets the topics that it needs, then its tasks, and keeps them over a crash', () =>
+test('creates the internal topics, then assigns tasks, and keeps them after a crash', () =>
   simulate({ settings: SETTINGS }, async (cluster) => {
     let client = await cluster.connect();
     await createTopic(client, 'lines', 2);
@@ -108,7 +108,7 @@ test('a version 1 heartbeat returns the group configs and reports missing client
     },
   ));
 
-test('what cannot be made is said', () =>
+test('reports an internal topic that cannot be created in the status', () =>
   simulate({ settings: SETTINGS }, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'lines');
@@ -120,7 +120,7 @@ test('what cannot be made is said', () =>
     assert.equal(imageOf(cluster).topics.get(CHANGELOG), undefined);
   }));
 
-test('a program needs the right to make its topics, and to see all of them', () =>
+test('requires CREATE on internal topics and DESCRIBE on all topics', () =>
   simulate(
     {
       settings: [

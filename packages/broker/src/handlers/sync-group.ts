@@ -5,14 +5,14 @@ import {
   type SyncGroupRequest,
   type SyncGroupResponse,
 } from '@moldau/protocol/generated/sync-group.ts';
-import { syncGroup as guard } from './access/group-guards.ts';
+import { syncGroupGuard } from './access/group-guards.ts';
 import { defineApi } from './services.ts';
 
 export const syncGroup = defineApi<SyncGroupRequest, SyncGroupResponse>({
   request: syncGroupRequest,
   response: syncGroupResponse,
   tooLong: newSyncGroupResponse,
-  guard,
+guard: syncGroupGuard,
   handle(services, context, request) {
     const answer = services.groups.syncGroup(request, context);
     // Release the response reservation and any large-request permit while waiting for other members.

@@ -117,7 +117,7 @@ async function latest(client: SimulatedClient, isolationLevel: number): Promise<
   return answer.topics[0]!.partitions[0]!.offset;
 }
 
-test('the first batch of a transaction asks its coordinator, the next does not; old clients have it verified, new ones added', () =>
+test('only the first batch of a transaction calls the coordinator, to verify (v11) or to add (v12)', () =>
   withTopic(async ({ client, coordinator }) => {
     assert.equal(await produce(client, part(['a'], 1)), 'NONE');
     assert.equal(await produce(client, part(['b'], 1, 1)), 'NONE');
@@ -128,7 +128,7 @@ test('the first batch of a transaction asks its coordinator, the next does not; 
     assert.equal(coordinator.asked.length, 3);
   }));
 
-test('without verification nobody is asked, but to add partitions', () =>
+test('with verification disabled, the coordinator is called only to add partitions', () =>
   withTopic(
     async ({ client, coordinator }) => {
       assert.equal(await produce(client, part(['a'], 1), { version: 11 }), 'NONE');
@@ -139,7 +139,7 @@ test('without verification nobody is asked, but to add partitions', () =>
     { settings: ['transaction.partition.verification.enable=false'] },
   ));
 
-test("the coordinator's errors are told in terms that the client's version knows", () =>
+test('coordinator errors are mapped to errors that the Produce version supports', () =>
   withTopic(async ({ client, coordinator }) => {
     const answers: readonly (readonly [ErrorCode, number, string])[] = [
       [ErrorCode.INVALID_TXN_STATE, ADDS, 'INVALID_TXN_STATE'],
@@ -158,7 +158,7 @@ test("the coordinator's errors are told in terms that the client's version knows
     assert.deepEqual(await readAll(client, 'topic'), []);
   }));
 
-test('batches of transactions need a transactional id, and a request has those of one producer only', () =>
+test('transactional batches require a transactional ID and a single producer per request', () =>
   withTopic(async ({ client, coordinator }) => {
     assert.equal(
       await produce(client, part(['a'], 1), { id: null }),
@@ -171,11 +171,11 @@ test('batches of transactions need a transactional id, and a request has those o
       answer.responses.map((topic) => errorName(topic.partitionResponses[0]!.errorCode)),
       ['INVALID_PRODUCER_ID_MAPPING', 'INVALID_PRODUCER_ID_MAPPING'],
     );
-    assert.equal(await produce(client, batchOf(['plain'])), 'NONE', 'an id and a batch of no transaction');
+    assert.equal(await produce(client, batchOf(['plain'])), 'NONE', 'a non-transactional batch may carry a transactional ID');
     assert.deepEqual(coordinator.asked, []);
   }));
 
-test('while the coordinator is asked later batches of the producer wait in order, and others go on', () =>
+test('during verification, later batches of the producer wait in order while others proceed', () =>
   withTopic(async ({ client, coordinator, cluster }) => {
     let release = (_error: ErrorCode): void => {};
     coordinator.answer = () => new Promise((resolve) => (release = resolve));
@@ -192,7 +192,7 @@ test('while the coordinator is asked later batches of the producer wait in order
     );
   }));
 
-test('a marker that arrives while the coordinator is asked makes its answer void: no transaction hangs', () =>
+test('a marker that arrives during verification invalidates it, so no transaction hangs', () =>
   withTopic(async ({ client, coordinator, cluster }) => {
     let release = (_error: ErrorCode): void => {};
     coordinator.answer = () => new Promise((resolve) => (release = resolve));
@@ -205,7 +205,7 @@ test('a marker that arrives while the coordinator is asked makes its answer void
     assert.equal(await latest(client, READ_COMMITTED), 1);
   }));
 
-test('of a transaction of version 2 the coordinator is asked again: the marker may be that of the last one', () =>
+test('with transaction version 2, a marker that arrives during verification causes a second check', () =>
   withTopic(async ({ client, coordinator, cluster }) => {
     let release = (_error: ErrorCode): void => {};
     coordinator.answer = () => new Promise((resolve) => (release = resolve));
@@ -226,7 +226,7 @@ test('of a transaction of version 2 the coordinator is asked again: the marker m
     assert.equal(await latest(client, READ_COMMITTED), 2);
   }));
 
-test('read_committed sees what is decided, and is woken by the marker once that is durable', () =>
+test('read_committed returns only decided transactions and wakes when the marker is durable', () =>
   withTopic(async ({ client, cluster }) => {
     await produce(client, part(['a'], 1));
     await produce(client, part(['b'], 2));
@@ -238,7 +238,7 @@ test('read_committed sees what is decided, and is woken by the marker once that 
     );
     await mark(client, 2, false);
     await cluster.sleep(100);
-    assert.equal(woken, false, 'the transaction before is open');
+    assert.equal(woken, false, 'an earlier transaction is still open');
     cluster.disk.faults.slowDown(100);
     const marked = mark(client, 1, true);
     await cluster.sleep(3);
@@ -255,7 +255,7 @@ test('read_committed sees what is decided, and is woken by the marker once that 
     assert.equal((await fetch(client, 'topic', 0)).abortedTransactions, null, 'read_uncommitted');
   }));
 
-test('what is decided, and what is open, survives a power cut', () =>
+test('decided and open transactions survive a power failure', () =>
   withTopic(async ({ client, cluster }) => {
     await produce(client, part(['a'], 1));
     await produce(client, part(['b'], 2));
@@ -274,7 +274,7 @@ test('what is decided, and what is open, survives a power cut', () =>
     ]);
   }));
 
-test('markers are refused by epochs and for partitions that are not led here, each with its error', () =>
+test('markers with stale epochs or for unknown partitions are rejected', () =>
   withTopic(async ({ client }) => {
     await produce(client, part(['a'], 1, 0, 5));
     assert.equal(await mark(client, 1, true, { producerEpoch: 4 }), 'INVALID_PRODUCER_EPOCH');
@@ -294,13 +294,13 @@ test('markers are refused by epochs and for partitions that are not led here, ea
       await mark(client, 1, true, { producerEpoch: 7, coordinatorEpoch: 2 }),
       'TRANSACTION_COORDINATOR_FENCED',
     );
-    assert.equal(await mark(client, 9, true), 'NONE', 'a marker that ends nothing');
+    assert.equal(await mark(client, 9, true), 'NONE', 'a marker without an open transaction');
     assert.equal(await mark(client, 1, true, { partition: 7 }), 'UNKNOWN_TOPIC_OR_PARTITION');
     assert.equal(await mark(client, 1, true, { topic: 'none' }), 'UNKNOWN_TOPIC_OR_PARTITION');
-    assert.equal(await produce(client, part(['b'], 1, 1, 5)), 'INVALID_PRODUCER_EPOCH', 'behind its marker');
+    assert.equal(await produce(client, part(['b'], 1, 1, 5)), 'INVALID_PRODUCER_EPOCH', 'after its marker');
   }));
 
-test('a marker to the wrong broker is told that it is', () =>
+test('a marker sent to a non-leader returns NOT_LEADER_OR_FOLLOWER', () =>
   withTopic(
     async ({ client, cluster }) => {
       const leader = await leaderOf(cluster, client, 'topic', 0);
@@ -310,7 +310,7 @@ test('a marker to the wrong broker is told that it is', () =>
     { brokers: 3 },
   ));
 
-test('DescribeProducers tells of open transactions and their coordinators', () =>
+test('DescribeProducers reports open transactions and coordinator epochs', () =>
   withTopic(async ({ client, cluster }) => {
     await produce(client, batchOf(['x']), { id: null });
     await produce(client, part(['a', 'b'], 1, 0, 3));
@@ -338,20 +338,20 @@ test('DescribeProducers tells of open transactions and their coordinators', () =
     assert(Math.abs(producers[2]!.lastTimestamp - cluster.scheduler.clock.now()) < 1000);
   }));
 
-test('records of an open transaction may be deleted: read_committed goes on behind them, and the marker is taken', () =>
+test('after DeleteRecords in an open transaction, read_committed continues and the marker is accepted', () =>
   withTopic(async ({ client }) => {
     await produce(client, part(['a', 'b'], 1));
     await produce(client, batchOf(['plain']), { id: null });
     const topics = [{ name: 'topic', partitions: [{ partitionIndex: 0, offset: 2 }] }];
     await ask(client, deleteRecordsRequest, deleteRecordsResponse, { topics, timeoutMs: 1000 });
-    assert.equal(await latest(client, READ_COMMITTED), 2, 'nothing before what is left');
+    assert.equal(await latest(client, READ_COMMITTED), 2, 'the last stable offset is not below the log start offset');
     assert.equal(await mark(client, 1, false), 'NONE');
     assert.deepEqual(consumed(await fetch(client, 'topic', 2, { isolationLevel: READ_COMMITTED })), [
       'plain',
     ]);
   }));
 
-test('a topic with open transactions, and with batches that wait for a coordinator, is deleted like any', () =>
+test('a topic with open transactions and pending verifications can be deleted', () =>
   withTopic(async ({ client, coordinator, cluster }) => {
     await produce(client, part(['a'], 1));
     let release = (_error: ErrorCode): void => {};
@@ -363,6 +363,6 @@ test('a topic with open transactions, and with batches that wait for a coordinat
     await createTopic(other, 'topic');
     release(ErrorCode.NONE);
     assert.equal(await waiting, 'NOT_LEADER_OR_FOLLOWER');
-    assert.equal(await mark(other, 1, true), 'NONE', 'of nothing, in the new topic');
+    assert.equal(await mark(other, 1, true), 'NONE', 'the new topic has no open transaction');
     assert.deepEqual(consumed(await fetch(other, 'topic', 0)), []);
   }));

@@ -30,7 +30,7 @@ async function write(client: SimulatedClient, topic: string, producer: TestProdu
 }
 
 for (const seed of [1, 2, 3, 4]) {
-  test(`a topic is deleted at any moment of the end of a transaction, seed ${seed}`, () =>
+  test(`a transaction completes while one of its topics is being deleted, seed ${seed}`, () =>
     simulate({ seed, settings: ['transaction.state.log.num.partitions=1'] }, async (cluster) => {
       const random = cluster.random.fork();
       const client = await cluster.connect();
@@ -62,7 +62,7 @@ for (const seed of [1, 2, 3, 4]) {
         assert.equal(await deleted, ErrorCode.NONE);
         const endMs = cluster.scheduler.clock.monotonic() + PATIENCE_MS;
         while ((await transactionState(coordinator, 'x')) !== 'CompleteCommit') {
-          assert(cluster.scheduler.clock.monotonic() < endMs, `round ${round}: the transaction does not end`);
+          assert(cluster.scheduler.clock.monotonic() < endMs, `round ${round}: the transaction did not complete`);
           await cluster.sleep(10);
         }
         await createTopic(client, 'deleted');

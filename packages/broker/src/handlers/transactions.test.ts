@@ -50,7 +50,7 @@ async function settled(cluster: SimulatedCluster, coordinator: SimulatedClient, 
   }
 }
 
-void test('what is committed is read, what is aborted is not', () =>
+void test('read_committed returns committed records and skips aborted ones', () =>
   simulate({ settings: SETTINGS }, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 't');
@@ -62,7 +62,7 @@ void test('what is committed is read, what is aborted is not', () =>
     assert.deepEqual(await committed(client), []);
     const ended = await endTransaction(coordinator, first, true);
     assert.equal(ended.error, 'NONE');
-    assert.equal(ended.producer.producerEpoch, 1, 'the epoch is raised');
+    assert.equal(ended.producer.producerEpoch, 1, 'the epoch is bumped');
     assert.equal(await settled(cluster, coordinator, 'x'), 'CompleteCommit');
     assert.deepEqual(await committed(client), ['a', 'b']);
     assert.equal(await write(client, first, ['late'], { sequence: 2 }), 'INVALID_PRODUCER_EPOCH');
@@ -74,7 +74,7 @@ void test('what is committed is read, what is aborted is not', () =>
     assert.deepEqual(consumed(await fetch(client, 't', 0)), ['a', 'b', 'c'], 'read_uncommitted');
   }));
 
-void test('older clients name their partitions first, and keep their epoch', () =>
+void test('older clients add partitions explicitly and keep their epoch', () =>
   simulate({ settings: SETTINGS }, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 't', 2);
@@ -88,11 +88,11 @@ void test('older clients name their partitions first, and keep their epoch', () 
     assert.equal((await endTransaction(coordinator, producer, true, 4)).error, 'NONE');
     assert.equal(await settled(cluster, coordinator, 'x'), 'CompleteCommit');
     assert.deepEqual([await committed(client), await committed(client, 1)], [['a'], ['b']]);
-    assert.equal((await endTransaction(coordinator, producer, true, 4)).error, 'NONE', 'carried out already');
+    assert.equal((await endTransaction(coordinator, producer, true, 4)).error, 'NONE', 'a repeated commit succeeds');
     assert.equal((await endTransaction(coordinator, producer, false, 4)).error, 'INVALID_TXN_STATE');
   }));
 
-void test('whoever begins anew fences the one before, and what that one left open is aborted', () =>
+void test('InitProducerId fences the previous producer and aborts its open transaction', () =>
   simulate({ settings: SETTINGS }, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 't');
@@ -112,7 +112,7 @@ void test('whoever begins anew fences the one before, and what that one left ope
     assert.deepEqual(await committed(client), ['new']);
   }));
 
-void test('a transaction that outlives its time-out is aborted, and its producer fenced', () =>
+void test('a transaction that times out is aborted and its producer is fenced', () =>
   simulate(
     { settings: [...SETTINGS, 'transaction.abort.timed.out.transaction.cleanup.interval.ms=1000'] },
     async (cluster) => {
@@ -131,7 +131,7 @@ void test('a transaction that outlives its time-out is aborted, and its producer
   ));
 
 for (const end of ['processCrash', 'powerCut'] as const) {
-  void test(`a decision outlives ${end}, and is carried out by the next process`, () =>
+  void test(`a commit decision survives ${end} and is completed after the restart`, () =>
     simulate({ settings: SETTINGS, brokers: 3 }, async (cluster) => {
       const client = await cluster.connect();
       await createTopic(client, 't', 6, {}, 3);

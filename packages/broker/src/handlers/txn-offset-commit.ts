@@ -4,13 +4,13 @@ import {
   type TxnOffsetCommitRequest,
   type TxnOffsetCommitResponse,
 } from '@moldau/protocol/generated/txn-offset-commit.ts';
-import { txnOffsetCommit as guard } from './access/offset-guards.ts';
+import { txnOffsetCommitGuard } from './access/offset-guards.ts';
 import { defineApi } from './services.ts';
 
 export const txnOffsetCommit = defineApi<TxnOffsetCommitRequest, TxnOffsetCommitResponse>({
   request: txnOffsetCommitRequest,
   response: txnOffsetCommitResponse,
-  guard,
+guard: txnOffsetCommitGuard,
   pieces: {
     levels: [
       { asked: 'topics', answered: 'topics', by: ['name', 'topicId'] },

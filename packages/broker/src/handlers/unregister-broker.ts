@@ -5,17 +5,17 @@ import {
   type UnregisterBrokerRequest,
   type UnregisterBrokerResponse,
 } from '@moldau/protocol/generated/unregister-broker.ts';
-import { unregisterBroker as decide } from '../metadata/unregister-broker.ts';
-import { unregisterBroker as guard } from './access/cluster-guards.ts';
+import { unregisterBroker as decideUnregisterBroker } from '../metadata/unregister-broker.ts';
+import { unregisterBrokerGuard } from './access/cluster-guards.ts';
 import { propose } from './propose.ts';
 import { defineApi } from './services.ts';
 
 export const unregisterBroker = defineApi<UnregisterBrokerRequest, UnregisterBrokerResponse>({
   request: unregisterBrokerRequest,
   response: unregisterBrokerResponse,
-  guard,
+guard: unregisterBrokerGuard,
   async handle(services, _context, { brokerId }) {
-    const { answer, failure } = await propose(services, (image) => decide(image, brokerId));
+    const { answer, failure } = await propose(services, (image) => decideUnregisterBroker(image, brokerId));
     return newUnregisterBrokerResponse(answer ?? failure);
   },
 });

@@ -11,14 +11,14 @@ import {
   type UnregisterControllerRequest,
   type UnregisterControllerResponse,
 } from '@moldau/protocol/generated/unregister-controller.ts';
-import { unregisterController as guard } from './access/cluster-guards.ts';
+import { unregisterControllerGuard } from './access/cluster-guards.ts';
 import { controllerOf } from './metadata.ts';
 import { defineApi } from './services.ts';
 
 export const unregisterController = defineApi<UnregisterControllerRequest, UnregisterControllerResponse>({
   request: unregisterControllerRequest,
   response: unregisterControllerResponse,
-  guard,
+guard: unregisterControllerGuard,
   handle: ({ metadata }, _context, { controllerId }) =>
     newUnregisterControllerResponse(
       controllerId === controllerOf(metadata.image)

@@ -9,8 +9,8 @@ import {
   type UpdateFeaturesResponse,
 } from '@moldau/protocol/generated/update-features.ts';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import { UpgradeType, updateFeatures as decide } from '../metadata/update-features.ts';
-import { updateFeatures as guard } from './access/cluster-guards.ts';
+import { UpgradeType, updateFeatures as decideUpdateFeatures } from '../metadata/update-features.ts';
+import { updateFeaturesGuard } from './access/cluster-guards.ts';
 import { propose } from './propose.ts';
 import { defineApi } from './services.ts';
 
@@ -22,7 +22,7 @@ export const updateFeatures = defineApi<UpdateFeaturesRequest, UpdateFeaturesRes
   request: updateFeaturesRequest,
   response: updateFeaturesResponse,
   tooLong: newUpdateFeaturesResponse,
-  guard,
+guard: updateFeaturesGuard,
   async handle(services, { apiVersion }, { featureUpdates, validateOnly }) {
     const updates = featureUpdates.map((update) => ({
       feature: update.feature,
@@ -31,7 +31,7 @@ export const updateFeatures = defineApi<UpdateFeaturesRequest, UpdateFeaturesRes
     }));
     const { brokerId } = services;
     const { answer, failure } = await propose(services, (image) =>
-      decide(image, updates, { brokerId, validateOnly }),
+      decideUpdateFeatures(image, updates, { brokerId, validateOnly }),
     );
     const { errorCode, errorMessage } = answer ?? failure;
     const listed = errorCode === ErrorCode.NONE && apiVersion < FIRST_WITHOUT_RESULTS;

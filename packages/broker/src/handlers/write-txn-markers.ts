@@ -19,14 +19,14 @@ import {
 } from '@moldau/protocol/generated/write-txn-markers.ts';
 import { GROUP_METADATA_TOPIC } from '../settings/internal-topics.ts';
 import type { TransactionMarker } from '../partition/transaction-marker.ts';
-import { writeTxnMarkers as guard } from './access/transaction-guards.ts';
+import { writeTxnMarkersGuard } from './access/transaction-guards.ts';
 import { ledPartition } from './led-partition.ts';
 import { defineApi, type Services } from './services.ts';
 
 export const writeTxnMarkers = defineApi<WriteTxnMarkersRequest, WriteTxnMarkersResponse>({
   request: writeTxnMarkersRequest,
   response: writeTxnMarkersResponse,
-  guard,
+guard: writeTxnMarkersGuard,
   pieces: {
     levels: [
       {

@@ -20,8 +20,8 @@ const topic = (name: string, partitions = 2, configs: Record<string, string> = {
   configs,
 });
 
-describe('a change of the metadata', () => {
-  it('makes the next image and leaves the one before as it was', () => {
+describe('applying a metadata change', () => {
+  it('produces a new image and leaves the previous one unchanged', () => {
     const before = applyChange(emptyImage(), topic('a', 2, { 'retention.ms': '1' }));
     const after = applyChanges(before, [
       topic('b'),
@@ -43,7 +43,7 @@ describe('a change of the metadata', () => {
     assert.deepEqual(after.topicConfigs.get('a'), new Map([['segment.ms', '2']]));
   });
 
-  it('sets, changes and removes quotas of an entity, whatever order its types come in', () => {
+  it('sets, changes and removes an entity\'s quotas regardless of the order of its types', () => {
     const both = applyChanges(emptyImage(), [
       {
         kind: 'client-quotas-changed',
@@ -68,7 +68,7 @@ describe('a change of the metadata', () => {
     assert.equal(both.clientQuotas.size, 2);
   });
 
-  it('shares what it does not touch', () => {
+  it('shares unchanged parts with the previous image', () => {
     const before = applyChanges(emptyImage(), [topic('a'), topic('b', 2, { x: '1' })]);
     const after = applyChange(before, {
       kind: 'partition-changed',
@@ -82,13 +82,13 @@ describe('a change of the metadata', () => {
     assert.equal(after.brokers, before.brokers);
   });
 
-  it('deletes a topic with its settings and its id', () => {
+  it('deletes a topic together with its configs and id', () => {
     const before = applyChange(emptyImage(), topic('a', 1, { x: '1' }));
     const after = applyChange(before, { kind: 'topic-deleted', name: 'a', id: 'id-of-a' });
     assert.deepEqual([after.topics.size, after.topicNamesById.size, after.topicConfigs.size], [0, 0, 0]);
   });
 
-  it('keeps nothing of a topic that is deleted and created again in one run', () => {
+  it('keeps no state from a topic that is deleted and recreated in one batch', () => {
     const image = applyChanges(applyChange(emptyImage(), topic('a', 3)), [
       { kind: 'partition-changed', topic: 'a', partition: 2, state: ledBy(1, 1) },
       { kind: 'topic-deleted', name: 'a', id: 'id-of-a' },
@@ -98,7 +98,7 @@ describe('a change of the metadata', () => {
     assert.deepEqual(image.topics.get('a')?.partitions, [ledBy(0), ledBy(7)]);
   });
 
-  it('forgets a resource whose last setting is removed', () => {
+  it('drops a resource when its last config is removed', () => {
     const set = applyChange(emptyImage(), {
       kind: 'configs-changed',
       resource: 'broker',
@@ -116,31 +116,31 @@ describe('a change of the metadata', () => {
   });
 
   const impossible: readonly [string, MetadataChange][] = [
-    ['a topic that is there already', topic('a')],
+    ['a topic that already exists', topic('a')],
     [
-      'an id that is in use',
+      'a topic id that is in use',
       { ...(topic('c') as Extract<MetadataChange, { kind: 'topic-created' }>), id: 'id-of-a' },
     ],
     ['a topic without partitions', topic('c', 0)],
     ['the deletion of an unknown topic', { kind: 'topic-deleted', name: 'c', id: 'x' }],
-    ['the deletion of a namesake', { kind: 'topic-deleted', name: 'a', id: 'another' }],
+    ['the deletion of a topic with the same name but another id', { kind: 'topic-deleted', name: 'a', id: 'another' }],
     ['partitions for an unknown topic', { kind: 'partitions-added', topic: 'c', partitions: [ledBy(0)] }],
     ['an unknown partition', { kind: 'partition-changed', topic: 'a', partition: 2, state: ledBy(0) }],
     [
-      'a leader epoch that goes back',
+      'a decreasing leader epoch',
       { kind: 'partition-changed', topic: 'a', partition: 1, state: ledBy(0, 4) },
     ],
-    ['settings of an unknown topic', { kind: 'configs-changed', resource: 'topic', name: 'c', configs: {} }],
-    ['producer ids given out twice', { kind: 'producer-ids-allocated', next: 1000 }],
+    ['configs for an unknown topic', { kind: 'configs-changed', resource: 'topic', name: 'c', configs: {} }],
+    ['allocating producer ids twice', { kind: 'producer-ids-allocated', next: 1000 }],
     ['a second cluster', { kind: 'cluster-created', clusterId: 'y' }],
     [
-      'two brokers of one id',
+      'two brokers with the same id',
       { kind: 'brokers-set', brokers: [1, 1].map((id) => ({ id, host: 'h', port: 1, rack: null })) },
     ],
-    ['a kind of a later version', { kind: 'from-the-future' } as unknown as MetadataChange],
+    ['a change kind from a later version', { kind: 'from-the-future' } as unknown as MetadataChange],
   ];
   for (const [what, change] of impossible) {
-    it(`refuses ${what}`, () => {
+    it(`rejects ${what}`, () => {
       const image = applyChanges(emptyImage(), [
         { kind: 'cluster-created', clusterId: 'x' },
         topic('a'),

@@ -125,8 +125,8 @@ export class ImageDraft {
   apply(change: MetadataChange): void {
     switch (change.kind) {
       case 'cluster-created':
-        assert(this.#clusterId === '', `the cluster exists already as ${this.#clusterId}`);
-        assert(change.clusterId !== '', 'a cluster needs an id');
+        assert(this.#clusterId === '', `the cluster already exists with id ${this.#clusterId}`);
+        assert(change.clusterId !== '', 'the cluster id must not be empty');
         this.#clusterId = change.clusterId;
         break;
       case 'brokers-set':
@@ -161,7 +161,7 @@ export class ImageDraft {
         assert(before !== undefined, `topic ${change.topic} has no partition ${change.partition}`);
         assert(
           change.state.leaderEpoch >= before.leaderEpoch,
-          `the leader epoch of ${change.topic}-${change.partition} would go back from ${before.leaderEpoch} to ${change.state.leaderEpoch}`,
+          `the leader epoch of ${change.topic}-${change.partition} would decrease from ` + `${before.leaderEpoch} to ${change.state.leaderEpoch}`,
         );
         partitions[change.partition] = change.state;
         countPartitions(this.#partitionsByLeader, [before], -1);
@@ -191,10 +191,10 @@ export class ImageDraft {
         this.#changeQuotas(change);
         break;
       case 'producer-ids-allocated':
-        assert(Number.isSafeInteger(change.next), `producer ids end at ${Number.MAX_SAFE_INTEGER}`);
+        assert(Number.isSafeInteger(change.next), `producer ids must not exceed ${Number.MAX_SAFE_INTEGER}`);
         assert(
           change.next > this.#nextProducerId,
-          `producer ids below ${this.#nextProducerId} have been given out`,
+          `producer ids below ${this.#nextProducerId} are already allocated`,
         );
         this.#nextProducerId = change.next;
         break;
@@ -230,7 +230,7 @@ export class ImageDraft {
 
   #createTopic(change: Extract<MetadataChange, { kind: 'topic-created' }>): void {
     const { name, id, internal, partitions, configs } = change;
-    assert(!this.#topics.current.has(name), `topic ${name} exists already`);
+    assert(!this.#topics.current.has(name), `topic ${name} already exists`);
     assert(!this.#topicNamesById.current.has(id), `topic id ${id} is in use`);
     assert(partitions.length > 0, `topic ${name} has no partitions`);
     this.#topics.writable().set(name, { name, id, internal, partitions });
@@ -266,7 +266,7 @@ export class ImageDraft {
 
   #changeFeatures(levels: Readonly<Record<string, number>>): void {
     for (const [name, level] of Object.entries(levels)) {
-      assert(Number.isSafeInteger(level) && level >= 0, `feature ${name} would get the level ${level}`);
+      assert(Number.isSafeInteger(level) && level >= 0, `feature ${name} has the invalid level ${level}`);
       if (level === 0) {
         this.#features.writable().delete(name);
       } else {
@@ -282,7 +282,7 @@ export class ImageDraft {
       if (value === null) {
         next.delete(name);
       } else {
-        assert(Number.isFinite(value) && value > 0, `quota ${name} would become ${value}`);
+        assert(Number.isFinite(value) && value > 0, `quota ${name} has the invalid value ${value}`);
         next.set(name, value);
       }
     }

@@ -6,7 +6,7 @@ import { nextMap } from './image-map.ts';
 /** Large enough to be shared instead of copied. */
 const BEFORE = new Map(Array.from({ length: 1200 }, (_, key) => [key, `before ${key}`]));
 
-test('each image has the map that its changes make, and keeps it', () =>
+test('each image\'s map reflects its own changes and is not affected by later ones', () =>
   fc.assert(
     fc.property(
       fc.array(

@@ -17,7 +17,7 @@ async function scan(content: Uint8Array, from?: number): Promise<EndOfScan & { o
   return { ...end, offsets };
 }
 
-test('visits every batch, small ones and those larger than a block', async () => {
+test('visits every batch, including batches larger than a block', async () => {
   const large = buildBatch({ baseOffset: 5, records: [{ timestamp: 1, value: new Uint8Array(3_000_000) }] });
   const content = Buffer.concat([batchAt(0, 5), large, batchAt(6, 1), large.subarray(0, 2_000_000)]);
   const { offsets, position, problem } = await scan(content);
@@ -27,7 +27,7 @@ test('visits every batch, small ones and those larger than a block', async () =>
   assert.deepEqual((await scan(content, batchAt(0, 5).length)).offsets, [5, 6]);
 });
 
-test('tells zeros and noise from a message of an old format, which has a checksum', async () => {
+test('distinguishes zeros and garbage from a legacy message by its checksum', async () => {
   const whole = batchAt(0, 1);
   const after = async (tail: Uint8Array): Promise<string | undefined> =>
     (await scan(Buffer.concat([whole, tail]))).problem;
@@ -40,7 +40,7 @@ test('tells zeros and noise from a message of an old format, which has a checksu
   assert.equal(await after(old), 'length-out-of-bounds');
 });
 
-test('ends where the visitor says, and believes in no batch that is larger than any can be', async () => {
+test('stops when the visitor returns false, and rejects an implausibly large batch', async () => {
   const disk = new SimulatedDisk();
   const file = await disk.open('/file', { mode: 'create' });
   const first = batchAt(0, 1);

@@ -96,13 +96,13 @@ function isOldMessage(bytes: Uint8Array): boolean {
 
 /** Returns a human-readable description of the failure. */
 export function failureText(failure: BatchFailure): string {
-  return FAILURES[failure] ?? `there is no valid batch (${failure})`;
+  return FAILURES[failure] ?? `invalid batch (${failure})`;
 }
 
 const FAILURES: Partial<Record<BatchFailure, string>> = {
-  'too-short': 'the file ends within a batch',
-  'old-magic': 'a batch of message format v0 or v1',
-  'crc-mismatch': 'the checksum of the batch is wrong',
-  'length-out-of-bounds': 'there is no batch (its length makes no sense)',
-  'unknown-magic': 'there is no batch (its format is unknown)',
+  'too-short': 'the file ends in the middle of a batch',
+  'old-magic': 'the batch uses message format v0 or v1',
+  'crc-mismatch': 'batch checksum mismatch',
+  'length-out-of-bounds': 'invalid batch length',
+  'unknown-magic': 'unknown batch format',
 };

@@ -9,19 +9,19 @@ const EPOCHS = [
   { epoch: 7, startOffset: 30 },
 ];
 
-describe('leader epochs', () => {
-  it('end where the next one begins, the latest at the end of the log', () => {
+describe('leader epoch cache', () => {
+  it('ends an epoch at the start of the next, and the latest epoch at the log end offset', () => {
     const epochs = new LeaderEpochs(EPOCHS);
     assert.deepEqual(epochs.endOffsetOf(7, 50), { epoch: 7, endOffset: 50 });
     assert.deepEqual(epochs.endOffsetOf(4, 50), { epoch: 4, endOffset: 30 });
-    assert.deepEqual(epochs.endOffsetOf(5, 50), { epoch: 4, endOffset: 30 }, 'the largest known one below');
-    assert.deepEqual(epochs.endOffsetOf(1, 50), { epoch: 1, endOffset: 10 }, 'before the first known one');
+    assert.deepEqual(epochs.endOffsetOf(5, 50), { epoch: 4, endOffset: 30 }, 'falls back to the largest lower epoch');
+    assert.deepEqual(epochs.endOffsetOf(1, 50), { epoch: 1, endOffset: 10 }, 'epoch older than the first known epoch');
     assert.equal(epochs.endOffsetOf(8, 50), undefined);
     assert.equal(epochs.endOffsetOf(-1, 50), undefined);
     assert.equal(new LeaderEpochs().endOffsetOf(0, 50), undefined);
   });
 
-  it('begin with the first batch of theirs', () => {
+  it('starts an epoch at its first batch', () => {
     const epochs = new LeaderEpochs();
     assert.deepEqual(
       [epochs.assign(3, 0), epochs.assign(3, 5), epochs.assign(2, 6), epochs.assign(4, 9)],
@@ -31,7 +31,7 @@ describe('leader epochs', () => {
     assert.equal(Buffer.from(epochs.encode()).toString(), '0\n2\n3 0\n4 9\n');
   });
 
-  it('are cut with the log, at either end', () => {
+  it('truncates from the start and from the end', () => {
     const epochs = new LeaderEpochs(EPOCHS);
     epochs.truncateFromStart(25);
     assert.deepEqual(epochs.entries, [{ epoch: 4, startOffset: 25 }, EPOCHS[2]]);

@@ -150,7 +150,7 @@ export async function readAll(world: Runs, log: PartitionLog, from = log.startOf
     const found = basesOf(slice);
     bases.push(...found);
     const next = findEnd(slice);
-    if (next <= offset) throw new Error(`reading on from ${offset} ended at ${next}`);
+    if (next <= offset) throw new Error(`read from offset ${offset} made no progress: it ended at ${next}`);
     offset = next;
   }
   return bases;

@@ -42,7 +42,7 @@ const someReads = fc.array(
 );
 
 for (const [name, open] of Object.entries(ENGINES)) {
-  test(`${name}: a read leaves no batch out, also where that does not fit and a later one would`, () =>
+  test(`${name}: a read does not skip an oversized batch to return a later one that fits`, () =>
     fc.assert(
       fc.asyncProperty(someSizes, someReads, async (sizes, reads) => {
         const { world, log } = await open();
@@ -60,7 +60,7 @@ for (const [name, open] of Object.entries(ENGINES)) {
       { numRuns: 20, endOnFailure: true },
     ));
 
-  test(`${name}: nothing is missing between a snapshot and what is replayed, also where the start has moved`, async () => {
+  test(`${name}: replay starts at the snapshot offset after the log start offset has advanced`, async () => {
     const { world, log, learntAfterCrash } = await open();
     appendMany(log, 2);
     await world.settle(15_000);
@@ -75,7 +75,7 @@ for (const [name, open] of Object.entries(ENGINES)) {
     );
   });
 
-  test(`${name}: the largest timestamp is that of what is left`, async () => {
+  test(`${name}: the max timestamp ignores deleted records`, async () => {
     const { world, log } = await open();
     for (const timestamp of [9000, 1000, 2000, 1500]) appendMany(log, 1, { timestamp });
     await world.settle(150);

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { ReusedMemory, LARGEST_PIECE, SMALLEST_PIECE, classOf } from './reused-memory.ts';
 
-test('a piece fits, and at most a fifth of it lies idle', () => {
+test('a size class fits the request and wastes at most a fifth', () => {
   fc.assert(
     fc.property(fc.integer({ min: SMALLEST_PIECE, max: LARGEST_PIECE }), (size) => {
       assert.ok(classOf(size) >= size);
@@ -13,7 +13,7 @@ test('a piece fits, and at most a fifth of it lies idle', () => {
   );
 });
 
-test('a piece is used again once its last holder has let go, not before', () => {
+test('reuses a buffer only after its last reference is released', () => {
   const memory = new ReusedMemory(1024 * 1024);
   const first = memory.take(5000);
   assert.ok(first);
@@ -27,14 +27,14 @@ test('a piece is used again once its last holder has let go, not before', () => 
   assert.equal(again?.bytes.length, 4900);
 });
 
-test('who lets go twice is found out', () => {
+test('throws on release or retain after the last release', () => {
   const piece = new ReusedMemory(0).take(5000);
   piece?.release();
   assert.throws(() => piece?.release());
   assert.throws(() => piece?.retain());
 });
 
-test('no more is kept than allowed, and small and huge pieces are not kept at all', () => {
+test('respects the idle limit and does not pool very small or very large buffers', () => {
   const memory = new ReusedMemory(10_000);
   const pieces = [memory.take(5000), memory.take(5000), memory.take(5000)];
   for (const piece of pieces) piece?.release();
@@ -43,7 +43,7 @@ test('no more is kept than allowed, and small and huge pieces are not kept at al
   assert.equal(memory.take(LARGEST_PIECE + 1), undefined);
 });
 
-test('pieces that nobody asks for any more make room for those that are', () => {
+test('evicts idle buffers of the least recently used size class', () => {
   const memory = new ReusedMemory(LARGEST_PIECE);
   memory.take(LARGEST_PIECE)!.release();
   const small = memory.take(5000)!;

@@ -85,12 +85,12 @@ export class MemoryPiece implements BatchMemory {
   }
 
   retain(): void {
-    assert(this.#holders > 0, 'memory is held only by someone who has it from a holder');
+    assert(this.#holders > 0, 'retain() called on a released buffer');
     this.#holders += 1;
   }
 
   release(): void {
-    assert(this.#holders > 0, 'each holder lets go once');
+    assert(this.#holders > 0, 'release() called on a released buffer');
     this.#holders -= 1;
     if (this.#holders === 0) this.#pool.giveBack(this.#whole);
   }

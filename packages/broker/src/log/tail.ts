@@ -95,7 +95,7 @@ export class Tail {
   }
 
   #dropTo(number: number, release: boolean): number {
-    assert(number <= this.written, 'a batch leaves memory only when a segment has it');
+    assert(number <= this.written, 'a batch must be written to a segment before it is evicted');
     let bytes = 0;
     for (let i = this.evicted; i < number; i++) {
       const batch = this.#batches[i - this.#first]!;

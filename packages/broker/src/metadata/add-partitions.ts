@@ -84,7 +84,7 @@ function newPartitions(
   if (topic.internal) {
     return refusal(
       ErrorCode.INVALID_PARTITIONS,
-      `The number of partitions of ${name} is fixed: what lives in it is spread over them by hash.`,
+      `The partition count of ${name} cannot be changed, because its keys are distributed by hash.`,
     );
   }
   const replicationFactor = (topic.partitions[0] as PartitionImage).replicas.length;

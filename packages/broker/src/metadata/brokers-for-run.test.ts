@@ -29,8 +29,8 @@ const partitions = (image: MetadataImage): (readonly PartitionImage[])[0][] => [
   ...(image.topics.get('t')?.partitions ?? []),
 ];
 
-describe('the brokers of a run', () => {
-  it('change no partition when they are those of the run before', () => {
+describe('a membership change', () => {
+  it('changes no partition if the brokers are the same', () => {
     const image = run(withReplicas([0, 1], [1, 0]), 2);
     assert.deepEqual(
       brokersForRun(image, brokers(2)).map(({ kind }) => kind),
@@ -38,20 +38,20 @@ describe('the brokers of a run', () => {
     );
   });
 
-  it('lead what one of them that is gone led, in a new epoch, until it is back', () => {
+  it('fails over with a new epoch and restores the preferred leader when it returns', () => {
     const [, lost] = partitions(run(withReplicas([0, 1], [1, 0]), 1));
     assert.deepEqual(lost, { leader: 0, leaderEpoch: 1, replicas: [1, 0], isr: [0] });
     const [, back] = partitions(run(run(withReplicas([0, 1], [1, 0]), 1), 2));
     assert.deepEqual(back, { leader: 1, leaderEpoch: 2, replicas: [1, 0], isr: [1, 0] });
   });
 
-  it('leave the leader where it is when rebalancing is off', () => {
+  it('keeps the current leader if rebalancing is disabled', () => {
     const image = run(withReplicas([1, 0]), 1);
     const [back] = partitions(applyChanges(image, brokersForRun(image, brokers(2), { rebalance: false })));
     assert.deepEqual(back, { leader: 0, leaderEpoch: 1, replicas: [1, 0], isr: [1, 0] });
   });
 
-  it('share what lived only on brokers that are gone', () => {
+  it('spreads partitions whose replicas are all gone over the live brokers', () => {
     const after = partitions(run(withReplicas([2], [3], [2], [3]), 2));
     assert.deepEqual(
       after.map(({ leader, leaderEpoch }) => [leader, leaderEpoch]),
@@ -64,7 +64,7 @@ describe('the brokers of a run', () => {
     );
   });
 
-  it('always lead every partition, and never in an epoch that another led in', () => {
+  it('gives every partition a live leader and bumps the epoch on every leader change', () => {
     const replicas = fc.uniqueArray(fc.integer({ min: 0, max: 4 }), { minLength: 1, maxLength: 4 });
     fc.assert(
       fc.property(
@@ -83,7 +83,7 @@ describe('the brokers of a run', () => {
                   after.isr.every((id) => after.replicas.includes(id)),
               );
               const was = before[index] as PartitionImage;
-              assert.equal(new Set(after.replicas).size, was.replicas.length, 'the replication factor stays');
+              assert.equal(new Set(after.replicas).size, was.replicas.length, 'the replication factor is unchanged');
               const goesOn = after.leader === was.leader && there.has(was.leader);
               assert.equal(after.leaderEpoch, was.leaderEpoch + (goesOn ? 0 : 1));
             }

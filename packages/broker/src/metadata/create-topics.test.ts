@@ -23,7 +23,7 @@ class Unwalked<Key, Value> extends Map<Key, Value> {
   }
 
   override [Symbol.iterator](): never {
-    throw new Error('somebody goes through all topics');
+    throw new Error('unexpected iteration over all topics');
   }
   override readonly entries = this[Symbol.iterator];
   override readonly keys = this[Symbol.iterator];
@@ -55,7 +55,7 @@ function create(
 }
 
 describe('CreateTopics', () => {
-  it('creates a topic with the default number of partitions, and tells its settings', () => {
+  it('creates a topic with the default partition count and returns its configs', () => {
     const { image, answer } = create(
       clusterOf(1),
       [asked('t', { configs: [{ name: 'retention.ms', value: '1' }] })],
@@ -72,20 +72,20 @@ describe('CreateTopics', () => {
     assert.deepEqual(image.topicConfigs.get('t'), new Map([['retention.ms', '1']]));
   });
 
-  it('changes nothing when it only validates', () => {
+  it('changes nothing with validateOnly', () => {
     const { image, answer } = create(clusterOf(1), [asked('t')], [], true);
     assert.equal(answer[0]?.errorCode, ErrorCode.NONE);
     assert.equal(image.topics.size, 0);
   });
 
-  it('knows the topics of the broker itself', () => {
+  it('marks internal topics as internal', () => {
     assert.equal(
       create(clusterOf(1), [asked('__consumer_offsets')]).image.topics.get('__consumer_offsets')?.internal,
       true,
     );
   });
 
-  it('makes the topics of the broker itself whatever others have made: no groups without them', () => {
+  it('creates internal topics despite name collisions and the partition limit', () => {
     const full = create(clusterOf(1), [asked('__consumer.offsets', { numPartitions: 3 })]).image;
     const { answer } = create(
       full,
@@ -98,7 +98,7 @@ describe('CreateTopics', () => {
     );
   });
 
-  it('costs the same however many topics there are: it does not go through them', () => {
+  it('does not iterate over existing topics', () => {
     const names = Array.from({ length: 1200 }, (_, index) => `topic.${index}`);
     const { image } = create(
       clusterOf(1),
@@ -207,7 +207,7 @@ describe('CreateTopics', () => {
         configs: Array.from({ length: 1001 }, () => ({ name: 'retention.ms', value: '1' })),
       }),
       'INVALID_CONFIG',
-      'A topic can be created with 1000 settings, not 1001.',
+      'A topic can be created with at most 1000 configs, but 1001 were given.',
     ],
     [
       asked('t', { numPartitions: 20_000 }),
@@ -221,7 +221,7 @@ describe('CreateTopics', () => {
     ],
   ];
   for (const [topic, code, message] of refused) {
-    it(`refuses ${JSON.stringify(topic).slice(0, 150)}`, () => {
+    it(`rejects ${JSON.stringify(topic).slice(0, 150)}`, () => {
       const { image } = create(clusterOf(1), [asked('there.is')]);
       const after = create(image, [topic], ['moldau.max.partitions=50']);
       assert.deepEqual(
@@ -232,7 +232,7 @@ describe('CreateTopics', () => {
     });
   }
 
-  it('creates the good ones of a request beside the bad ones, and none that comes twice or collides with another', () => {
+  it('creates the valid topics of a request and rejects duplicates and collisions', () => {
     const { image, answer } = create(clusterOf(1), [
       asked('a'),
       asked('b'),
@@ -247,7 +247,7 @@ describe('CreateTopics', () => {
     assert.deepEqual([...image.topics.keys()], ['a', 'x.y']);
   });
 
-  it('lets every broker lead its share, over many small topics and within a large one', () => {
+  it('balances leaders across brokers, for many small topics and for a large one', () => {
     fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 7 }),

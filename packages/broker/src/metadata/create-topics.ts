@@ -166,7 +166,7 @@ class Creation {
     if (configs.length > MAX_CONFIGS_PER_RESOURCE) {
       return refusal(
         ErrorCode.INVALID_CONFIG,
-        `A topic can be created with ${MAX_CONFIGS_PER_RESOURCE} settings, not ${configs.length}.`,
+        `A topic can be created with at most ${MAX_CONFIGS_PER_RESOURCE} configs, but ${configs.length} ` + 'were given.',
       );
     }
     const nulls = configs.filter(({ value }) => value === null).map(({ name }) => name);

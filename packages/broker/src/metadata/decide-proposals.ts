@@ -22,7 +22,7 @@ const restrictsClients = ({ kind }: MetadataChange): boolean =>
 export function fullError(): MetadataError {
   return new MetadataError(
     'FULL',
-    'There is as much metadata (topics, settings, quotas, access rules, credentials) as there may be. Remove some of it first.',
+    'The metadata size limit is reached. Delete some topics, configs, quotas, ACLs or credentials first.',
   );
 }
 

@@ -59,7 +59,7 @@ export function deleteTopics(
         ...named,
         ...refusal(
           ErrorCode.INVALID_TOPIC_EXCEPTION,
-          `The topic ${topic.name} is the broker's own and cannot be deleted.`,
+          `The topic ${topic.name} is internal and cannot be deleted.`,
         ),
       };
     }

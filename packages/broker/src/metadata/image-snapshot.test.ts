@@ -4,8 +4,8 @@ import { applyChanges, emptyImage } from '../image/apply-change.ts';
 import { DEFAULT_FEATURES } from '../image/features.ts';
 import { decodeSnapshot, encodeSnapshot, snapshotInPieces } from './image-snapshot.ts';
 
-describe('a snapshot of the image', () => {
-  it('gives back all that is in the image', () => {
+describe('an image snapshot', () => {
+  it('round-trips the whole image', () => {
     const image = applyChanges(emptyImage(), [
       { kind: 'cluster-created', clusterId: 'c' },
       { kind: 'features-changed', levels: { 'transaction.version': 1, another: 3 } },
@@ -18,7 +18,7 @@ describe('a snapshot of the image', () => {
     assert.deepEqual(decodeSnapshot(encodeSnapshot(image)), image);
   });
 
-  it('is made in small pieces, however large it is', () => {
+  it('is encoded in small chunks regardless of its size', () => {
     const configs = { 'consumer.session.timeout.ms': '50000' };
     const names = ['__proto__', ...Array.from({ length: 20_000 }, (_, index) => `그룹 ${index}`)];
     const image = applyChanges(
@@ -33,14 +33,14 @@ describe('a snapshot of the image', () => {
     );
   });
 
-  it('keeps a feature out that was taken out', () => {
+  it('does not restore a removed feature', () => {
     const image = applyChanges(emptyImage(), [
       { kind: 'features-changed', levels: { 'transaction.version': 0 } },
     ]);
     assert.equal(decodeSnapshot(encodeSnapshot(image)).features.has('transaction.version'), false);
   });
 
-  it('from before there were features has the default levels', () => {
+  it('without features decodes to the default levels', () => {
     const old =
       '{"version":5,"clusterId":"c","nextProducerId":1000,"brokers":[],"topics":[],"configs":{"topic":{},"broker":{},"group":{}}}';
     const image = decodeSnapshot(Buffer.from(old));

@@ -35,8 +35,8 @@ const loads = (image: MetadataImage, of = partitions(image)): number[] =>
 
 const difference = (counts: readonly number[]): number => Math.max(...counts) - Math.min(...counts);
 
-describe('brokers that come and go', () => {
-  it('lead their share of every topic, also of those with one replica', () => {
+describe('leader balancing', () => {
+  it('spreads every topic evenly over the brokers, even with one replica', () => {
     let image = withBrokers(emptyImage(), [0]);
     for (const count of [12, 1, 6, 1, 1]) image = withTopic(image, count, 1);
     for (const ids of [
@@ -53,7 +53,7 @@ describe('brokers that come and go', () => {
     }
   });
 
-  it('leave what an administrator has placed where it is', () => {
+  it('keeps manual placements except to balance a new broker', () => {
     const image = withBrokers(emptyImage(), [0, 1, 2]);
     const onOne = Array.from({ length: 6 }, () => ({ leader: 0, leaderEpoch: 0, replicas: [0], isr: [0] }));
     const topic = { kind: 'topic-created', name: 't', id: 't', internal: false, configs: {} } as const;
@@ -63,7 +63,7 @@ describe('brokers that come and go', () => {
     assert.deepEqual(loads(withBrokers(placed, [0, 1, 2, 3])), [5, 0, 0, 1]);
   });
 
-  it('always lead everything between them, in epochs that only grow, about equally, and move little', () => {
+  it('keeps every partition led, epochs monotonic, loads roughly equal and moves minimal', () => {
     const topic = fc.tuple(fc.integer({ min: 1, max: 12 }), fc.integer({ min: 1, max: 3 }));
     const step = fc.record({ id: fc.integer({ min: 0, max: 5 }), topic: fc.option(topic, { freq: 3 }) });
     fc.assert(

@@ -17,6 +17,6 @@ export function newCluster(image: MetadataImage, random: Random): readonly Clust
   if (image.topics.size === 0) return [{ kind: 'cluster-created', clusterId: newClusterId(random) }];
   throw new MetadataError(
     'UNFINISHED',
-    'A migration into this cluster has not ended: a part of its records is missing. Run the same "moldau migrate" again, which goes on where it was.',
+    'A migration into this cluster is incomplete, so some records are missing. Run the same ' + '"moldau migrate" command again to resume it.',
   );
 }

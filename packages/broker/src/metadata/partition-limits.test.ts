@@ -5,13 +5,13 @@ import { brokerSettingsFrom } from '../settings/broker-settings.ts';
 import { emptyImage } from '../image/apply-change.ts';
 import { PartitionLimits } from './partition-limits.ts';
 
-it('there are no more partitions than there is memory for, whatever is set; the topics of the broker itself always fit', () => {
+it('caps partitions at the memory limit regardless of config, except for internal topics', () => {
   const limits = new PartitionLimits(emptyImage(), brokerSettingsFrom('', []).settings, 100);
   assert.equal(limits.problem('t', 100), undefined);
   limits.add(100);
   assert.deepEqual(limits.problem('t', 1), {
     errorCode: ErrorCode.POLICY_VIOLATION,
-    errorMessage: 'The cluster has 100 partition(s); 1 more would exceed 100, which there is memory for.',
+    errorMessage: 'The cluster has 100 partition(s); 1 more would exceed the 100 that fit in memory.',
   });
   assert.equal(limits.problem('__consumer_offsets', 50), undefined);
 });

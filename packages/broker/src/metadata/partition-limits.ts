@@ -47,7 +47,7 @@ export class PartitionLimits {
       ? undefined
       : refusal(
           ErrorCode.POLICY_VIOLATION,
-          `The cluster has ${this.#partitions} partition(s); ${more} more would exceed ${limit === maxPartitions ? `moldau.max.partitions, which is ${limit}` : `${limit}, which there is memory for`}.`,
+          `The cluster has ${this.#partitions} partition(s); ${more} more would exceed ` + `${limit === maxPartitions ? `moldau.max.partitions, which is ${limit}` : `the ${limit} that fit in memory`}.`,
         );
   }
 

@@ -45,7 +45,7 @@ describe('AlterPartitionReassignments', () => {
     [[2], partition([2], 2, 4)],
   ];
   for (const [replicas, after] of moves) {
-    it(`from 0,1 led by 0 to ${replicas.join()}: led by ${after.leader} in epoch ${after.leaderEpoch}`, () => {
+    it(`reassigning 0,1 (leader 0) to ${replicas.join()} gives leader ${after.leader} in epoch ${after.leaderEpoch}`, () => {
       const { changes, answer } = reassign(replicas);
       assert.equal(answer[0]?.partitions[0]?.errorCode, ErrorCode.NONE);
       assert.deepEqual(applyChanges(image, changes).topics.get('t')?.partitions[0], after);
@@ -76,7 +76,7 @@ describe('AlterPartitionReassignments', () => {
     });
   }
 
-  it('decides each partition by itself, and one that is named twice in order', () => {
+  it('handles partitions independently, and duplicate entries in order', () => {
     const { changes, answer } = reassignPartitions(image, {
       allowReplicationFactorChange: false,
       topics: [
@@ -103,7 +103,7 @@ describe('AlterPartitionReassignments', () => {
 });
 
 describe('UnregisterBroker', () => {
-  it('replaces a broker that is gone in all replica lists, and deletes its configs', () => {
+  it('replaces a stopped broker in all replica lists and deletes its configs', () => {
     const set = applyChanges(image, [
       { kind: 'configs-changed', resource: 'broker', name: '7', configs: { 'log.retention.ms': '1' } },
     ]);
@@ -119,7 +119,7 @@ describe('UnregisterBroker', () => {
     assert.equal(unregisterBroker(after, 7).answer.errorCode, ErrorCode.BROKER_ID_NOT_REGISTERED);
   });
 
-  it('refuses a broker that runs, and one that nobody knows', () => {
+  it('rejects a running broker and an unknown broker', () => {
     assert.equal(unregisterBroker(image, 1).answer.errorCode, ErrorCode.INVALID_REQUEST);
     assert.deepEqual(unregisterBroker(image, 99), {
       changes: [],

@@ -16,8 +16,8 @@ const place = (
   return placed.map(({ replicas }) => replicas);
 };
 
-describe('the replicas of a new partition', () => {
-  it('go round without racks', () => {
+describe('replica placement', () => {
+  it('is round-robin without racks', () => {
     assert.deepEqual(place([null, null, null], 6, 3), [
       [0, 1, 2],
       [1, 2, 0],
@@ -28,7 +28,7 @@ describe('the replicas of a new partition', () => {
     ]);
   });
 
-  it('are one in each rack, and every broker has as many', () => {
+  it('puts one replica in each rack and the same number on each broker', () => {
     const racks = ['a', 'a', 'b', 'b', 'c', 'c'];
     const placed = place(racks, 36, 3);
     for (const replicas of placed) {
@@ -40,7 +40,7 @@ describe('the replicas of a new partition', () => {
     }
   });
 
-  it('are spread as evenly as can be where racks are few or unequal', () => {
+  it('spreads replicas as evenly as possible over few or unequal racks', () => {
     for (const replicas of place(['a', 'a', 'b', 'b'], 8, 3)) {
       assert.equal(new Set(replicas.map((id) => id < 2)).size, 2);
     }

@@ -52,7 +52,7 @@ describe('DeleteTopics', () => {
     [
       { name: '__consumer_offsets', topicId: null },
       'INVALID_TOPIC_EXCEPTION',
-      "The topic __consumer_offsets is the broker's own and cannot be deleted.",
+      'The topic __consumer_offsets is internal and cannot be deleted.',
     ],
   ];
   for (const [asked, code, message] of cases) {
@@ -63,7 +63,7 @@ describe('DeleteTopics', () => {
     });
   }
 
-  it('deletes nothing that is named twice, be it once by name and once by id', () => {
+  it('rejects a topic that is listed twice, by name and by id', () => {
     const { changes, answer } = deleteTopics(
       image,
       [
@@ -79,7 +79,7 @@ describe('DeleteTopics', () => {
     assert.deepEqual(changes, []);
   });
 
-  it('can be forbidden', () => {
+  it('fails if delete.topic.enable is false', () => {
     const forbidding = brokerSettingsFrom('delete.topic.enable=false', []).settings;
     const { changes, answer } = deleteTopics(image, [{ name: 't', topicId: null }], { settings: forbidding });
     assert.deepEqual([answer[0]?.errorCode, changes], [ErrorCode.TOPIC_DELETION_DISABLED, []]);
@@ -127,7 +127,7 @@ describe('CreatePartitions', () => {
     [
       asked(4, null, '__consumer_offsets'),
       'INVALID_PARTITIONS',
-      'The number of partitions of __consumer_offsets is fixed: what lives in it is spread over them by hash.',
+      'The partition count of __consumer_offsets cannot be changed, because its keys are distributed by hash.',
     ],
     [
       asked(20_000),
@@ -136,7 +136,7 @@ describe('CreatePartitions', () => {
     ],
   ];
   for (const [topic, code, message] of refused) {
-    it(`refuses ${JSON.stringify(topic)}`, () => {
+    it(`rejects ${JSON.stringify(topic)}`, () => {
       const { changes, answer } = addPartitions(image, [topic], { settings, validateOnly: false });
       assert.deepEqual(
         [answer[0]?.errorCode, answer[0]?.errorMessage, changes],
@@ -145,7 +145,7 @@ describe('CreatePartitions', () => {
     });
   }
 
-  it('adds partitions behind those that are there', () => {
+  it('appends partitions after the existing ones', () => {
     const { changes } = addPartitions(image, [asked(5)], { settings, validateOnly: false });
     const after = applyChanges(image, changes).topics.get('t')?.partitions;
     assert.equal(after?.length, 5);
@@ -153,7 +153,7 @@ describe('CreatePartitions', () => {
     assert.deepEqual(addPartitions(image, [asked(5)], { settings, validateOnly: true }).changes, []);
   });
 
-  it('places them where it is told to', () => {
+  it('uses manual assignments', () => {
     const { changes } = addPartitions(image, [asked(5, [[1], [0]])], { settings, validateOnly: false });
     assert.deepEqual(
       applyChanges(image, changes)
@@ -166,7 +166,7 @@ describe('CreatePartitions', () => {
 });
 
 describe('ElectLeaders', () => {
-  it('lets the preferred leader lead again, in a new epoch, where it is in sync', () => {
+  it('elects the preferred leader in a new epoch if it is in sync', () => {
     const { changes, answer } = electLeaders(image, {
       electionType: ElectionType.PREFERRED,
       topicPartitions: [
@@ -204,7 +204,7 @@ describe('ElectLeaders', () => {
     });
   });
 
-  it('tells of all partitions only those that needed an election', () => {
+  it('omits partitions that need no election from a request for all partitions', () => {
     const { answer } = electLeaders(image, { electionType: ElectionType.PREFERRED, topicPartitions: null });
     assert.deepEqual(
       answer.map(({ topic, partitionResult }) => [
@@ -218,7 +218,7 @@ describe('ElectLeaders', () => {
     );
   });
 
-  it('elects uncleanly only where nobody leads', () => {
+  it('runs an unclean election only for leaderless partitions', () => {
     const leaderless = applyChanges(image, [
       {
         kind: 'partition-changed',

@@ -41,7 +41,7 @@ describe('UpdateFeatures', () => {
     [start, 'metadata.version', 0, SAFE_DOWNGRADE, 'Local controller 0 only supports versions 30-33'],
   ];
   for (const [image, feature, level, upgradeType, problem] of refusals) {
-    it(`refuses ${feature} ${level}, upgrade type ${upgradeType}: ${problem}`, () => {
+    it(`rejects ${feature} ${level}, upgrade type ${upgradeType}: ${problem}`, () => {
       const { changes, answer } = update(image, feature, level, upgradeType);
       assert.deepEqual(changes, []);
       assert.deepEqual(answer, {
@@ -71,7 +71,7 @@ describe('UpdateFeatures', () => {
     });
   }
 
-  it('changes nothing when it is only to validate, or when one of several is refused', () => {
+  it('changes nothing with validateOnly, or if any update is invalid', () => {
     assert.deepEqual(update(start, 'transaction.version', 1, SAFE_DOWNGRADE, true).changes, []);
     const updates = [
       { feature: 'transaction.version', maxVersionLevel: 1, upgradeType: SAFE_DOWNGRADE },

@@ -67,6 +67,6 @@ async function checkThatNobodyIsThere(database: Database): Promise<void> {
   if (first === undefined) return;
   throw new MigrateError(
     'IN_USE',
-    `The cluster in PostgreSQL ${database.name} is in use: broker ${first.brokerIds.join(', ')} runs on ${first.host}. Stop all of its processes; one that was killed counts until its lease has ended.`,
+    `The cluster in PostgreSQL ${database.name} is in use: broker ${first.brokerIds.join(', ')} ` + `runs on ${first.host}. Stop all brokers. After killing a broker, wait for its lease to expire.`,
   );
 }

@@ -66,6 +66,6 @@ async function allDurable(target: Partition): Promise<void> {
   if (log.durableEndOffset >= wanted) return;
   throw new MigrateError(
     'TARGET',
-    `${id.topic}-${id.partition} could not be written beyond offset ${log.durableEndOffset}. Try again: what is there stays.`,
+    `Cannot write ${id.topic}-${id.partition} beyond offset ${log.durableEndOffset}. Run the ` + 'migration again to resume.',
   );
 }

@@ -77,8 +77,7 @@ interface CrashingTarget {
   crash(): void;
 }
 
-const TARGETS: Readonly<Record<string, (scheduler: SimulatedScheduler) => CrashingTarget>> = {
-  folder(scheduler) {
+const TARGETS: Readonly<Record<string, (scheduler: SimulatedScheduler) => CrashingTarget>> = { directory(scheduler) {
     let disk = new SimulatedDisk({ scheduler });
     return {
       open: (clock) => folderPlace(scheduler, disk, '/target', clock),
@@ -95,7 +94,7 @@ const TARGETS: Readonly<Record<string, (scheduler: SimulatedScheduler) => Crashi
 };
 
 describe('migrating', () => {
-  it('brings topics with all they have into a cluster, and back', async () => {
+  it('copies topics and all their state to a cluster and back', async () => {
     const scheduler = SimulatedScheduler.fromSeed(1);
     const disk = await folderWithEverything();
     const folder = folderPlace(scheduler, disk, SOURCE);
@@ -129,11 +128,11 @@ describe('migrating', () => {
     const back = folderPlace(scheduler, disk, '/back');
     await scheduler.run(go({ from: cluster.open, to: back }, scheduler));
     assert.deepEqual(await scheduler.run(contentOf(back)), before);
-    assert.deepEqual(await scheduler.run(contentOf(folder)), before, 'the source is what it was');
+    assert.deepEqual(await scheduler.run(contentOf(folder)), before, 'the source is unchanged');
   });
 
   for (const [what, makeTarget] of Object.entries(TARGETS))
-    it(`goes on where it was, whenever the power goes: into a ${what}`, async () => {
+    it(`resumes after a crash at any point, into a ${what}`, async () => {
       let interrupted = 0;
       for (let seed = 0; seed < 8; seed++) {
         const scheduler = SimulatedScheduler.fromSeed(seed);
@@ -158,7 +157,7 @@ describe('migrating', () => {
       assert.ok(interrupted > 12, `${interrupted} interruptions`);
     });
 
-  it('lets no broker start with a part, and refuses a target that has something else', async () => {
+  it('blocks startup on an unfinished target and rejects a target with other data', async () => {
     const scheduler = SimulatedScheduler.fromSeed(1);
     const disk = await folderWithEverything();
     const from = folderPlace(scheduler, disk, SOURCE);
@@ -177,21 +176,21 @@ describe('migrating', () => {
     await scheduler.run(startWith(other));
     await assert.rejects(scheduler.run(go({ from: other, to }, scheduler)), {
       code: 'TARGET',
-      message: /the topic orders is another/,
+      message: /topic orders differs/,
     });
     await assert.rejects(scheduler.run(go({ from, to: other }, scheduler)), {
       code: 'TARGET',
-      message: /There is a cluster in the target/,
+      message: /The target contains another cluster/,
     });
 
     await scheduler.run(go({ from, to }, scheduler));
-    await assert.rejects(scheduler.run(go({ from, to }, scheduler)), { message: /migrated already/ });
+    await assert.rejects(scheduler.run(go({ from, to }, scheduler)), { message: /already been migrated/ });
     const image = await scheduler.run(startWith(to));
     const orders = image.topics.get('orders')!;
     assert.deepEqual(orders.partitions[0], { leader: 0, leaderEpoch: 6, replicas: [0], isr: [0] });
   });
 
-  it('takes over what the source did since it was interrupted, and notices another one', async () => {
+  it('picks up changes to the source after an interruption, and detects a different source', async () => {
     const scheduler = SimulatedScheduler.fromSeed(1);
     const disk = await folderWithEverything();
     const from = folderPlace(scheduler, disk, SOURCE);
@@ -213,7 +212,7 @@ describe('migrating', () => {
     const other = folderPlace(scheduler, sameNames, SOURCE);
     await assert.rejects(scheduler.run(go({ from: other, to: cluster.open }, scheduler)), {
       code: 'DIFFERENT',
-      message: /-\d has other content in the target .* empty the target/,
+      message: /-\d differs between the target .* empty the target/,
     });
 
     await scheduler.run(startWith(from));
@@ -232,7 +231,7 @@ const [database, bucket] = [await testDatabase('migrate'), await testBucket('mig
 after(() => Promise.all([database.drop(), bucket.drop()]));
 
 it(
-  'works with real services, once their brokers have stopped',
+  'works with real services once their brokers have stopped',
   { skip: database.missing || bucket.missing },
   async () => {
     const scheduler = SimulatedScheduler.fromSeed(1);

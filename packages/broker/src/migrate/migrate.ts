@@ -97,7 +97,7 @@ class Migration {
 
   async run(): Promise<MigrateReport> {
     if (this.#image.clusterId === '')
-      throw new MigrateError('SOURCE', 'There is nothing to migrate: no broker has ever started with it.');
+      throw new MigrateError('SOURCE', 'There is nothing to migrate: no broker has ever started on the source.');
     await this.#into((to) => this.#copy(to));
     return this.#into((to) => this.#finish(to));
   }
@@ -143,7 +143,7 @@ class Migration {
     if (this.#from.metadata.image !== this.#image)
       throw new MigrateError(
         'SOURCE',
-        'Brokers were started with the source meanwhile. Stop them, and try again.',
+        'Brokers were started on the source during the migration. Stop them and retry.',
       );
     await to.metadata.propose((image) => ({ changes: restToBring(this.#image, image), answer: undefined }));
     partitions.sort((a, b) => (a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1));
@@ -181,17 +181,17 @@ class Migration {
  */
 function checkTarget(target: MetadataImage, source: MetadataImage): void {
   if (target.clusterId !== '') {
-    const what = target.clusterId === source.clusterId ? 'this cluster, migrated already' : 'a cluster';
+    const what = target.clusterId === source.clusterId ? 'this cluster, which has already been migrated' : 'another cluster';
     throw new MigrateError(
       'TARGET',
-      `There is ${what} in the target. Migrate to where no broker has started yet.`,
+      `The target contains ${what}. Migrate to a target on which no broker has started.`,
     );
   }
   for (const topic of target.topics.values()) {
     if (isSame(topic, source.topics.get(topic.name))) continue;
     throw new MigrateError(
       'TARGET',
-      `A migration of something else has been begun in the target: the topic ${topic.name} is another. Empty the target, and begin anew.`,
+      `The target has an unfinished migration from another source: topic ${topic.name} differs. ` + 'Empty the target and start over.',
     );
   }
 }
@@ -211,7 +211,7 @@ function different({ topic, partition }: PartitionId, source: Offsets, target: O
   );
   return new MigrateError(
     'DIFFERENT',
-    `${topic}-${partition} has other content in the target (offsets ${there}) than in the source (${here}). ` +
-      `If the source was in use since the migration began, empty the target and begin anew.`,
+    `${topic}-${partition} differs between the target (offsets ${there}) and the source (${here}). ` +
+      `If the source has been used since the migration began, empty the target and start over.`,
   );
 }

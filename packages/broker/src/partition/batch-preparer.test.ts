@@ -106,8 +106,8 @@ function resealed(batch: Uint8Array): Uint8Array {
   return batch;
 }
 
-describe('a batch in another codec', () => {
-  it('is asked for when the topic names one that the batch is not in', () => {
+describe('recompression', () => {
+  it('is needed only if the topic\'s codec differs from the batch\'s', () => {
     const gzip = buildBatch({ codec: 'gzip', records: [{ timestamp: 1 }] });
     const plain = buildBatch({ records: [{ timestamp: 1 }] });
     assert.equal(recompressionOf(gzip, settings('producer')), undefined);
@@ -119,7 +119,7 @@ describe('a batch in another codec', () => {
     assert.deepEqual(recompressionOf(plain, settings('lz4')), { codec: 'lz4', level: undefined });
   });
 
-  it('holds the same records and the same producer, whichever codecs they are, at once and later', () =>
+  it('preserves records and producer fields for any pair of codecs, synchronously and asynchronously', () =>
     holds(
       asyncProperty(codecs, codecs, records, boolean(), async (from, codec, list, transactional) => {
         const batch = buildBatch({
@@ -149,7 +149,7 @@ describe('a batch in another codec', () => {
 });
 
 describe('a produced batch', () => {
-  it('is left for later when it is large, or would be when decompressed', async () => {
+  it('is prepared asynchronously if it is large before or after decompression', async () => {
     const preparer = new BatchPreparer(turns, 1000);
     const prepare = (batch: Uint8Array, config: TopicConfig) =>
       preparer.prepare({ records: batch, nowMs: NOW, owner: turns }, config);
@@ -169,7 +169,7 @@ describe('a produced batch', () => {
     );
   });
 
-  it('is refused when it does not decompress, whatever the codec of the topic', async () => {
+  it('is rejected if it cannot be decompressed, whatever the topic\'s codec', async () => {
     for (const codec of CODEC_NAMES.slice(1)) {
       const batch = buildBatch({ codec, records: [{ timestamp: 1, value: Buffer.alloc(300, 'abc') }] });
       batch.fill(0xff, RECORD_BATCH_OVERHEAD + 9, RECORD_BATCH_OVERHEAD + 20);
@@ -178,7 +178,7 @@ describe('a produced batch', () => {
     }
   });
 
-  it('is refused when its header counts other records than there are', async () => {
+  it('is rejected if the header\'s record count is wrong', async () => {
     for (const codec of CODEC_NAMES) {
       for (const count of [1, 3, 2 ** 31 - 1]) {
         const batch = buildBatch({ codec, records: [{ timestamp: 1 }, { timestamp: 2 }] });
@@ -191,7 +191,7 @@ describe('a produced batch', () => {
     }
   });
 
-  it('gets the newest timestamp of its records into its header', async () => {
+  it('gets the largest record timestamp in its header', async () => {
     for (const codec of CODEC_NAMES) {
       for (const prepare of [prepareNow, prepareLater]) {
         const batch = buildBatch({ codec, records: [{ timestamp: 7 }, { timestamp: 5 }] });
@@ -204,7 +204,7 @@ describe('a produced batch', () => {
     }
   });
 
-  it('that would fill the memory when decompressed is refused', async () => {
+  it('is rejected if it exceeds MAX_DECOMPRESSED_SIZE', async () => {
     const payload = compress('zstd', new Uint8Array(MAX_DECOMPRESSED_SIZE + 1));
     const batch = withPayload('zstd', payload);
     for (const type of ['producer', 'gzip'] as const) {
@@ -214,7 +214,7 @@ describe('a produced batch', () => {
     }
   });
 
-  it('is never stored as what is not a batch, whatever the bytes of the records', () =>
+  it('is accepted only if its records are readable, for arbitrary payloads', () =>
     holds(
       asyncProperty(
         codecs,
@@ -231,7 +231,7 @@ describe('a produced batch', () => {
       { numRuns: 300 },
     ));
 
-  it('finds few of its kind in the thread pool, and all get their turn', async () => {
+  it('completes even if more batches arrive than the thread pool admits', async () => {
     const batch = () => buildBatch({ records: [{ timestamp: 1, value: Buffer.alloc(2000) }] });
     const made = await Promise.all(Array.from({ length: 20 }, () => prepareLater(batch(), settings('gzip'))));
     assert.ok(made.every((each) => each instanceof Uint8Array && batchCodecId(each, 0) === 1));

@@ -9,19 +9,19 @@ import { recompressionOf } from './recompress.ts';
 
 const EXPLANATIONS: Readonly<Record<BatchFailure, string>> = {
   'too-short': 'The record batch is shorter than its header says.',
-  'length-out-of-bounds': 'The length in the header of the record batch is smaller than a header.',
-  'old-magic': 'The record batch has format 0 or 1; this broker takes format 2 (Kafka 0.11 or later).',
-  'unknown-magic': 'The record batch has a format that is not known; this broker takes format 2.',
-  'crc-mismatch': 'The CRC-32C of the record batch does not match its bytes: they were damaged on the way.',
-  'unknown-codec': 'The record batch is compressed by a codec that is not known.',
+  'length-out-of-bounds': 'The length in the record batch header is smaller than the header itself.',
+  'old-magic': 'The record batch uses message format 0 or 1. This broker requires format 2 (Kafka 0.11 or later).',
+  'unknown-magic': 'The record batch uses an unknown message format. This broker requires format 2.',
+  'crc-mismatch': 'The record batch is corrupt: its CRC-32C does not match its contents.',
+  'unknown-codec': 'The record batch uses an unknown compression codec.',
   'negative-record-count': 'The record batch has a negative number of records.',
-  'offset-range': 'The last offset delta of the record batch does not fit its number of records.',
-  'unsafe-int64': 'The producer id of the record batch lies beyond 2^53.',
+  'offset-range': 'The last offset delta of the record batch is inconsistent with its record count.',
+  'unsafe-int64': 'The producer id of the record batch exceeds 2^53.',
   'no-records': 'The record batch has no records.',
-  'record-count-mismatch': 'The last offset delta of the record batch is not its number of records less one.',
+  'record-count-mismatch': 'The last offset delta of the record batch must be its record count minus one.',
   'control-batch': 'Clients may not write control batches.',
   'log-append-time': 'Clients may not write batches with the timestamp type LogAppendTime.',
-  'unsafe-timestamp': 'The base timestamp of the record batch lies beyond 2^53 ms.',
+  'unsafe-timestamp': 'The base timestamp of the record batch exceeds 2^53 ms.',
   'missing-sequence': 'The record batch has a producer id and no sequence.',
   'missing-producer-epoch': 'The record batch has a producer id and no producer epoch.',
   'missing-producer-id': 'The record batch is transactional and has no producer id.',
@@ -32,7 +32,7 @@ export function checkProduced(records: Uint8Array, config: TopicConfig): Produce
   if (records.length === 0)
     return {
       error: ErrorCode.INVALID_RECORD,
-      message: 'The produce request holds no record batch for the partition.',
+      message: 'The produce request contains no record batch for the partition.',
     };
   const failure = checkBatch(records, 0, records.length, 'producer');
   if (failure !== undefined)
@@ -41,7 +41,7 @@ export function checkProduced(records: Uint8Array, config: TopicConfig): Produce
   if (size !== records.length) {
     return {
       error: ErrorCode.INVALID_RECORD,
-      message: 'A produce request may hold only one record batch for a partition.',
+      message: 'A produce request may contain only one record batch per partition.',
     };
   }
   const tooLarge = sizeProblem(size, config);
@@ -50,7 +50,7 @@ export function checkProduced(records: Uint8Array, config: TopicConfig): Produce
   if (baseOffset !== 0) {
     return {
       error: ErrorCode.INVALID_RECORD,
-      message: `The base offset of the record batch should be 0, but it is ${baseOffset}: offsets are given by the broker.`,
+      message: `The base offset of the record batch should be 0, but it is ${baseOffset}. The broker assigns offsets.`,
     };
   }
   // A batch that will be recompressed is checked afterwards.
@@ -75,6 +75,6 @@ export function segmentSizeProblem(size: number, config: TopicConfig): ProducePr
   if (size <= config.log.segmentBytes) return undefined;
   return {
     error: ErrorCode.RECORD_LIST_TOO_LARGE,
-    message: `The record batch has ${size} bytes, more than a segment of the topic (segment.bytes of ${config.log.segmentBytes}).`,
+    message: `The record batch has ${size} bytes, more than the topic's segment.bytes of ${config.log.segmentBytes}.`,
   };
 }

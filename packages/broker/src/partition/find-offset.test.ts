@@ -15,7 +15,7 @@ class CountingTurns extends Turns {
   }
 }
 
-test('a batch of very many records is searched in a place of its own, with pauses', async () => {
+test('searching a batch with many records holds one permit and yields to the event loop', async () => {
   const records = Array.from({ length: 100_000 }, (_, i) => ({ timestamp: i, value: null }));
   const bytes = buildBatch({ records, codec: 'gzip' });
   const partition = {

@@ -85,8 +85,8 @@ export class FollowedPartitions {
       this.#followed.delete(key);
       const { topic, partition: index } = partition.id;
       logger.warn(
-        { topic, partition: index, err: error },
-        'a partition that others lead cannot be read here',
+        { event: 'partition.follower_open_failed', topic, partition: index, err: error },
+        'failed to open a partition for follower fetching',
       );
     }
   }

@@ -5,7 +5,7 @@ import { MAX_NOTES_OF_PARTITION, NotedProducers } from './noted-producers.ts';
 import { RefusedSequences } from './refused-sequences.ts';
 import { TransactionVerifications } from './transaction-verifications.ts';
 
-test('all partitions together note no more than their limit, and a thousand of one client push out nobody else', () => {
+test('enforces the total limit without letting one client evict the entries of others', () => {
   const noted = new NotedProducers(2000);
   const honest = new RefusedSequences(noted);
   honest.note(1, 0, 5);
@@ -18,7 +18,7 @@ test('all partitions together note no more than their limit, and a thousand of o
   assert.equal(noted.size, 0);
 });
 
-test('transactions that no coordinator knows count too, until the partition is deleted', async () => {
+test('failed verifications count towards the limit until the partition is removed', async () => {
   const noted = new NotedProducers(100);
   const partitions = Array.from({ length: 4 }, () => new TransactionVerifications(() => false, noted));
   const gate = {

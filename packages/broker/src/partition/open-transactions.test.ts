@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { OpenTransactions } from './open-transactions.ts';
 
-test('the first transaction that is not decided durably holds back the last stable offset', () => {
+test('the oldest transaction without a durable marker determines the first unstable offset', () => {
   const transactions = new OpenTransactions();
   assert.equal(transactions.firstUnstableOffset, undefined);
   transactions.begin(1, 10);
@@ -13,7 +13,7 @@ test('the first transaction that is not decided durably holds back the last stab
   transactions.durable(22);
   assert.equal(transactions.firstUnstableOffset, 10);
   transactions.end(1, 10, 22);
-  assert.equal(transactions.firstUnstableOffset, 10, 'ended, and not durable yet');
+  assert.equal(transactions.firstUnstableOffset, 10, 'the marker is appended but not durable');
   assert.equal(transactions.firstOpenOffset, 20);
   transactions.durable(22);
   assert.equal(transactions.firstUnstableOffset, 10, 'the marker itself is not durable');
@@ -21,7 +21,7 @@ test('the first transaction that is not decided durably holds back the last stab
   assert.equal(transactions.firstUnstableOffset, 20);
 });
 
-test('a failed commit opens what its markers had ended, and forgets what had begun', () => {
+test('a discard reopens ended transactions and removes newly begun ones', () => {
   const transactions = new OpenTransactions();
   transactions.begin(1, 0);
   transactions.durable(1);
@@ -37,7 +37,7 @@ test('a failed commit opens what its markers had ended, and forgets what had beg
   assert.equal(transactions.firstUnstableOffset, undefined);
 });
 
-test('the entries of a snapshot come in any order', () => {
+test('accepts snapshot entries in any order', () => {
   const transactions = new OpenTransactions();
   for (const offset of [30, 10, 20]) transactions.begin(offset, offset);
   assert.equal(transactions.firstOpenOffset, 10);
@@ -46,7 +46,7 @@ test('the entries of a snapshot come in any order', () => {
   assert.equal(transactions.firstUnstableOffset, 20);
 });
 
-test('a hundred thousand transactions behind one that hangs cost no more than a few', () => {
+test('memory stays bounded with 100,000 transactions after a hanging one', () => {
   const transactions = new OpenTransactions();
   transactions.begin(0, 0);
   let offset = 1;
@@ -55,7 +55,7 @@ test('a hundred thousand transactions behind one that hangs cost no more than a 
     transactions.end(i, offset, offset + 1);
     transactions.durable(offset + 2);
   }
-  assert(transactions.remembered < 200, `${transactions.remembered} are remembered`);
+  assert(transactions.remembered < 200, `${transactions.remembered} entries are retained`);
   assert.equal(transactions.firstUnstableOffset, 0);
 });
 
@@ -65,7 +65,7 @@ interface Open {
   endedAt: number | undefined;
 }
 
-test('it agrees with a list that is searched from end to end', () => {
+test('matches a naive list model', () => {
   const action = fc.oneof(
     { weight: 4, arbitrary: fc.record({ kind: fc.constant('begin' as const) }) },
     { weight: 4, arbitrary: fc.record({ kind: fc.constant('end' as const), which: fc.nat() }) },

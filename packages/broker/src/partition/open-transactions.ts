@@ -78,7 +78,7 @@ export class OpenTransactions {
     )
       index += 1;
     const transaction = this.#inOrder[index];
-    assert(transaction?.firstOffset === firstOffset, 'a marker ends a transaction that is open');
+    assert(transaction?.firstOffset === firstOffset, 'a marker must end an open transaction');
     transaction.endedAt = markerOffset;
     this.#ended.push(transaction);
   }

@@ -47,7 +47,7 @@ export class PartitionObserver implements LogObserver {
    * Attaches the log that was opened with this observer. Until then, only the recovery methods may be called.
    */
   attach(log: PartitionLog): void {
-    assert(this.#log === undefined, 'a partition has one log');
+    assert(this.#log === undefined, 'a log is already attached to the partition');
     this.#log = log;
     this.highWatermark = log.durableEndOffset;
     this.producers.durable(this.highWatermark);
@@ -56,7 +56,7 @@ export class PartitionObserver implements LogObserver {
   }
 
   get log(): PartitionLog {
-    assert(this.#log !== undefined, 'the log is open');
+    assert(this.#log !== undefined, 'the partition log is not open');
     return this.#log;
   }
 

@@ -279,7 +279,7 @@ export class Partition {
       return undefined;
     }
     if (leaderEpoch < this.#leaderEpoch) {
-      done(refusal(ErrorCode.NOT_LEADER_OR_FOLLOWER, 'The partition got another leader meanwhile.'));
+      done(refusal(ErrorCode.NOT_LEADER_OR_FOLLOWER, 'The partition leader changed while the request was being processed.'));
       return undefined;
     }
     this.#leaderEpoch = leaderEpoch;
@@ -287,7 +287,7 @@ export class Partition {
     const baseOffset = log.endOffset;
     const lastOffset = baseOffset + batchLastOffsetDelta(records, 0);
     if (lastOffset >= SAFE_END) {
-      done(refusal(ErrorCode.INVALID_RECORD, 'The partition has no offsets left: they end at 2^53.'));
+      done(refusal(ErrorCode.INVALID_RECORD, 'The partition has reached the maximum offset of 2^53.'));
       return undefined;
     }
     setBatchBaseOffset(records, 0, baseOffset);

@@ -96,13 +96,13 @@ const led = (leader: number, leaderEpoch: number): MetadataChange => ({
   state: state(leader, leaderEpoch),
 });
 
-test('only what this process leads is open', async () => {
+test('opens only the partitions that this process leads', async () => {
   await change([created(HERE, ELSEWHERE, HERE)]);
   assert.deepEqual(calls, ['open 0 in epoch 0', 'open 2 in epoch 0']);
   assert.equal(partitions.get(ID, 1), undefined);
 });
 
-test('a partition that is led elsewhere from now on refuses at once, and its log is released', async () => {
+test('closes a partition immediately when leadership moves and releases its log', async () => {
   await change([created(HERE)]);
   const partition = partitions.get(ID, 0);
   const moving = change([led(ELSEWHERE, 1)]);
@@ -112,7 +112,7 @@ test('a partition that is led elsewhere from now on refuses at once, and its log
   assert.equal(partitions.get(ID, 0), undefined);
 });
 
-test('another epoch is another opening: somebody else may have written in between', async () => {
+test('reopens a partition for a new leader epoch', async () => {
   await change([created(HERE)]);
   const before = partitions.get(ID, 0);
   await change([led(ELSEWHERE, 1), led(HERE, 2)]);
@@ -120,8 +120,8 @@ test('another epoch is another opening: somebody else may have written in betwee
   assert.notEqual(partitions.get(ID, 0), before);
 });
 
-test('what could not be opened is tried again', async () => {
-  failures = [new LogError('IO', 'the store does not answer')];
+test('retries a partition that failed to open', async () => {
+  failures = [new LogError('IO', 'object storage is unavailable')];
   await change([created(HERE)]);
   assert.equal(partitions.get(ID, 0), undefined);
   clock.advance(1000);
@@ -129,8 +129,8 @@ test('what could not be opened is tried again', async () => {
   assert.notEqual(partitions.get(ID, 0), undefined);
 });
 
-test('what is led here and not open is told, until it is open or led elsewhere', async () => {
-  const failure = new LogError('IO', 'the store does not answer');
+test('lists led partitions as unopened until they open or move', async () => {
+  const failure = new LogError('IO', 'object storage is unavailable');
   failures = [failure, failure];
   await change([created(HERE, HERE, HERE, ELSEWHERE)]);
   assert.deepEqual(partitions.unopened(), ['clicks-0', 'clicks-1']);
@@ -143,7 +143,7 @@ test('what is led here and not open is told, until it is open or led elsewhere',
 });
 
 for (const code of ['IO', 'CORRUPT'] as const) {
-  test(`a partition that cannot be read (${code}) does not keep a process from starting with the others`, async () => {
+  test(`an unreadable partition (${code}) does not block startup`, async () => {
     image = applyChanges(image, [created(HERE, HERE)]);
     failures = [new LogError(code, 'an object is lost')];
     await start();
@@ -155,14 +155,14 @@ for (const code of ['IO', 'CORRUPT'] as const) {
   });
 }
 
-test('logs that have failed as a whole end the start', async () => {
+test('startup fails if the whole log store has failed', async () => {
   image = applyChanges(image, [created(HERE)]);
   failures = [new LogError('FAILED', 'PostgreSQL went backwards')];
   await assert.rejects(start(), { code: 'FAILED' });
 });
 
-test('what is fenced already is left to the image that is still to come', async () => {
-  failures = [new LogError('FENCED', 'epoch 0 is over')];
+test('does not retry a fenced partition until the next image', async () => {
+  failures = [new LogError('FENCED', 'epoch 0 is fenced')];
   await change([created(HERE)]);
   clock.advance(1000);
   assert.deepEqual(calls, ['open 0 in epoch 0']);
@@ -170,7 +170,7 @@ test('what is fenced already is left to the image that is still to come', async 
   assert.deepEqual(calls, ['open 0 in epoch 0', 'open 0 in epoch 1']);
 });
 
-test('a topic that is deleted and made again under its name is another one', async () => {
+test('removes and reopens a topic that is recreated with the same name', async () => {
   await change([created(HERE)]);
   await change([
     { kind: 'topic-deleted', name: TOPIC, id: ID },

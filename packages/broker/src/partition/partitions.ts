@@ -58,7 +58,7 @@ export class Partitions {
   readonly #byName = new Map<string, Topic>();
   /** The tail of each topic's serialized work queue, by topic name. */
   readonly #work = new Map<string, Promise<void>>();
-  readonly #followed: FollowedPartitions | undefined;
+  readonly #followers: FollowedPartitions | undefined;
   #unsubscribe: () => void = () => {};
   #expiry: Timer | undefined;
   readonly #retries = new Map<string, Timer>();
@@ -66,7 +66,7 @@ export class Partitions {
   constructor(options: PartitionsOptions) {
     this.#options = options;
     const { metadata, shared, settings, clock, logger } = options;
-    this.#followed =
+    this.#followers =
       shared &&
       new FollowedPartitions({
         logs: shared.logs.followed,
@@ -103,12 +103,12 @@ export class Partitions {
 
   /** Whether partitions led by other processes can be read here. */
   get follows(): boolean {
-    return this.#followed !== undefined;
+    return this.#followers !== undefined;
   }
 
   /** Returns a read-only view of a partition that another process leads. See FollowerPartitions. */
   followed(topic: TopicImage, index: number): Partition | undefined {
-    return this.#followed?.get(topic, index);
+    return this.#followers?.get(topic, index);
   }
 
   *all(): IterableIterator<Partition> {
@@ -140,7 +140,7 @@ export class Partitions {
   close(): void {
     this.#unsubscribe();
     this.#expiry?.cancel();
-    this.#followed?.close();
+    this.#followers?.close();
     for (const timer of this.#retries.values()) timer.cancel();
     for (const partition of this.all()) partition.close();
   }
@@ -192,7 +192,7 @@ export class Partitions {
 
   #failed(name: string, error: unknown): void {
     const { logger, clock, shared } = this.#options;
-    logger.error({ topic: name, err: error }, 'a change of topics could not be carried out in the logs');
+    logger.error({ event: 'partition.reconcile_failed', topic: name, err: error }, 'failed to apply a topic change to the partition logs');
     if (shared === undefined || this.#retries.has(name)) return;
     const again = (): void => {
       this.#retries.delete(name);

@@ -49,14 +49,14 @@ function world(config: Partial<TopicConfig>, atOnceBytes = Number.POSITIVE_INFIN
 
 const plain = (size = 10) => buildBatch({ records: [{ timestamp: 1, value: Buffer.alloc(size, 'ab') }] });
 
-test('batches go straight on where the topic keeps the codec of the producer', () => {
+test('appends synchronously if the topic keeps the producer\'s codec', () => {
   const { append, lines } = world({});
   append(plain(), 1);
   append(buildBatch({ codec: 'gzip', records: [{ timestamp: 1 }] }), 2);
   assert.deepEqual(lines, ['1: codec 0', '2: codec 1']);
 });
 
-test('a batch that takes its time holds up those of its connection behind it, whatever codec they are in', async () => {
+test('an asynchronous batch delays later batches of its connection, whatever their codec', async () => {
   const { append, lines, until } = world({ compressionType: 'zstd' }, 1000);
   append(plain(5000), 1);
   append(plain(), 2);
@@ -66,10 +66,10 @@ test('a batch that takes its time holds up those of its connection behind it, wh
   await until(4);
   assert.deepEqual(lines, ['1: codec 4', '2: codec 4', '3: codec 4', '4: codec 4']);
   append(plain(), 5);
-  assert.equal(lines.length, 5, 'nothing is under way: at once again');
+  assert.equal(lines.length, 5, 'appends synchronously again once the queue is empty');
 });
 
-test('a batch that takes its time holds up nobody else', async () => {
+test('an asynchronous batch does not delay other connections', async () => {
   const { append, lines, until } = world({ compressionType: 'zstd' }, 1000);
   append(plain(5000), 1);
   append(plain(), 2);
@@ -79,7 +79,7 @@ test('a batch that takes its time holds up nobody else', async () => {
   assert.deepEqual(lines, ['3: codec 4', '1: codec 4', '2: codec 4']);
 });
 
-test('what cannot be read is refused in its place', async () => {
+test('rejects unreadable batches in order', async () => {
   const damaged = buildBatch({ codec: 'zstd', records: [{ timestamp: 1, value: Buffer.alloc(5000) }] });
   damaged.fill(1, 70);
   const large = buildBatch({ codec: 'gzip', records: [{ timestamp: 1, value: Buffer.alloc(90_000) }] });
@@ -98,7 +98,7 @@ test('what cannot be read is refused in its place', async () => {
   ]);
 });
 
-test('the size is measured again afterwards', () => {
+test('checks the size again after recompression', () => {
   const packed = buildBatch({ codec: 'gzip', records: [{ timestamp: 1, value: Buffer.alloc(3000) }] });
   const { append, lines, configure } = world({ compressionType: 'uncompressed', maxMessageBytes: 1000 });
   append(packed, 1);

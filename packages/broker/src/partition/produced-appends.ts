@@ -100,6 +100,6 @@ export class ProducedAppends {
 function troubleOf(error: unknown): PreparedBatch {
   return {
     error: ErrorCode.KAFKA_STORAGE_ERROR,
-    message: `The batch could not be checked: ${error instanceof Error ? error.message : String(error)}`,
+    message: `Failed to validate the record batch: ${error instanceof Error ? error.message : String(error)}`,
   };
 }

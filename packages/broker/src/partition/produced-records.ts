@@ -55,7 +55,7 @@ export class ProducedRecords implements RecordRules {
     if (first === undefined) return undefined;
     return {
       error: this.#isTimestamp ? ErrorCode.INVALID_TIMESTAMP : ErrorCode.INVALID_RECORD,
-      message: `${this.#refused} of the records of the batch are refused; the first: ${first.message}`,
+      message: `${this.#refused} of the records in the batch are invalid. First error: ${first.message}`,
       records: this.#problems,
     };
   }
@@ -70,9 +70,9 @@ export class ProducedRecords implements RecordRules {
 
   #explain(why: RecordRefusal, timestamp: number): string {
     const { messageTimestampBeforeMaxMs, messageTimestampAfterMaxMs } = this.#config;
-    if (why === 'no-key') return 'A compacted topic takes only records with a key.';
+    if (why === 'no-key') return 'A compacted topic accepts only records with a key.';
     return why === 'too-old'
-      ? `The timestamp ${timestamp} lies more than ${messageTimestampBeforeMaxMs} ms (message.timestamp.before.max.ms) in the past.`
-      : `The timestamp ${timestamp} lies more than ${messageTimestampAfterMaxMs} ms (message.timestamp.after.max.ms) in the future.`;
+      ? `The timestamp ${timestamp} is more than ${messageTimestampBeforeMaxMs} ms ` + '(message.timestamp.before.max.ms) in the past.'
+      : `The timestamp ${timestamp} is more than ${messageTimestampAfterMaxMs} ms ` + '(message.timestamp.after.max.ms) in the future.';
   }
 }

@@ -34,7 +34,7 @@ function scene() {
   };
 }
 
-test('a client with any number of producer ids takes no more than the limit, and pushes out nobody but itself', () => {
+test('a client with unlimited producer IDs stays within the limit and evicts only its own entries', () => {
   const { clock, memory, partition, write } = scene();
   const [quiet, attacked] = [partition(), partition()];
   const honest = {};
@@ -50,7 +50,7 @@ test('a client with any number of producer ids takes no more than the limit, and
   assert.deepEqual([quiet.get(1)?.batches.length, attacked.get(1)?.batches.length], [1, 1]);
 });
 
-test('at the limit no write looks at more than a thousand of the producers there are: that would hold up everybody', () => {
+test('one write scans at most 1024 entries at the limit', () => {
   const clock = new SimulatedClock();
   const memory = new ProducerMemory(clock, 10 * MAX_BYTES);
   const state = new ProducerState(memory);
@@ -75,7 +75,7 @@ test('at the limit no write looks at more than a thousand of the producers there
   assert.ok(most > 0 && most <= 1024, `${most}`);
 });
 
-test('among clients with as many each, who was silent for longest is forgotten first; then any sequence of it is taken', () => {
+test('evicts the longest-idle producer among equal clients and then accepts any sequence from it', () => {
   const { clock, partition, write } = scene();
   const state = partition();
   for (let producerId = 0; producerId <= PRODUCERS_THAT_FIT; producerId++) {
@@ -88,7 +88,7 @@ test('among clients with as many each, who was silent for longest is forgotten f
   assert.equal(state.check({ ...later, producerId: 0 }).kind, 'next');
 });
 
-test('a producer with an open transaction, or with a batch that is not durable, stays though there is no room', () => {
+test('never evicts a producer with an open transaction or a non-durable batch', () => {
   const { clock, memory, partition, write } = scene();
   const [open, pending] = [partition(), partition()];
   for (let producerId = 0; producerId < PRODUCERS_THAT_FIT; producerId++) {
@@ -110,7 +110,7 @@ test('a producer with an open transaction, or with a batch that is not durable, 
   assert.ok(pending.size < PRODUCERS_THAT_FIT);
 });
 
-test('what is gone counts no more: discarded, out of date, of a deleted partition', () => {
+test('releases the memory of discarded, expired and cleared entries', () => {
   const { memory, partition, write } = scene();
   const [first, second, third] = [partition(), partition(), partition()];
   for (const state of [first, second]) write(state, 1, {});

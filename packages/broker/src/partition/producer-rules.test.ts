@@ -54,7 +54,7 @@ function markerError(
   return checkMarker(known, { ...marker, ...changes })?.error;
 }
 
-test('a batch that belongs to no transaction is refused while one is open, of a newer epoch too', () => {
+test('rejects a non-transactional batch during an open transaction, even with a newer epoch', () => {
   assert.equal(verdict(entry(), batch(5, { transactional: false })), ErrorCode.INVALID_TXN_STATE);
   assert.equal(
     verdict(entry(), batch(0, { transactional: false, producerEpoch: 4 })),
@@ -63,19 +63,19 @@ test('a batch that belongs to no transaction is refused while one is open, of a 
   assert.equal(verdict(entry({ transactionFirstOffset: -1 }), batch(5, { transactional: false })), 'next');
 });
 
-test('a marker begins the epoch: the first batch behind it has sequence 0', () => {
+test('after a marker bumps the epoch, the first batch must have sequence 0', () => {
   const ended = entry({ epoch: 4, batches: [], transactionFirstOffset: -1 });
   assert.equal(verdict(ended, batch(5, { producerEpoch: 4 })), ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER);
   assert.equal(verdict(ended, batch(0, { producerEpoch: 4 })), 'next');
-  assert.equal(verdict(ended, batch(5)), ErrorCode.INVALID_PRODUCER_EPOCH, 'of the transaction that ended');
+  assert.equal(verdict(ended, batch(5)), ErrorCode.INVALID_PRODUCER_EPOCH, 'a batch of the ended transaction is fenced');
 });
 
-test("a coordinator's batch has no sequence: its epoch alone counts", () => {
+test('checks only the epoch of a coordinator\'s batch', () => {
   assert.equal(verdict(entry(), batch(-1)), 'next');
   assert.equal(verdict(entry(), batch(-1, { producerEpoch: 2 })), ErrorCode.INVALID_PRODUCER_EPOCH);
 });
 
-test('of an unknown producer whose first batch was refused no later one is taken', () => {
+test('rejects later batches of an unknown producer whose first batch was rejected', () => {
   const first = { lowestSequence: 4, bumpsEpochs: false };
   assert.equal(verdict(undefined, batch(4), first), 'next');
   assert.equal(verdict(undefined, batch(5), first), ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER);
@@ -88,33 +88,33 @@ test('under transaction version 2 the first batch in a partition has sequence 0'
   assert.equal(verdict(undefined, batch(0), { ...verification, lowestSequence: 0 }), 'next');
 });
 
-test('a batch that is repeated is answered as such, whatever was asked for meanwhile', () => {
+test('detects a duplicate regardless of a pending verification', () => {
   assert.equal(
     verdict(entry(), batch(0, { lastOffsetDelta: 4 }), { lowestSequence: 0, bumpsEpochs: true }),
     'duplicate',
   );
 });
 
-test('a marker of an older epoch is refused; one of version 2 has to be newer than the batches', () => {
+test('rejects a marker with an older epoch, and a version 2 marker with an equal epoch', () => {
   assert.equal(markerError(entry(), { producerEpoch: 2 }), ErrorCode.INVALID_PRODUCER_EPOCH);
   assert.equal(markerError(entry(), {}), undefined);
   assert.equal(markerError(entry(), { transactionVersion: 2 }), ErrorCode.INVALID_PRODUCER_EPOCH);
   assert.equal(markerError(entry(), { transactionVersion: 2, producerEpoch: 4 }), undefined);
 });
 
-test('a marker of version 2 may come again once its transaction has ended, and not when another is open', () => {
+test('accepts a retried version 2 marker only while no transaction is open', () => {
   const ended = entry({ epoch: 4, batches: [], transactionFirstOffset: -1 });
   const again = { transactionVersion: 2, producerEpoch: 4 };
   assert.equal(markerError(ended, again), undefined);
   assert.equal(markerError({ ...ended, transactionFirstOffset: 9 }, again), ErrorCode.INVALID_PRODUCER_EPOCH);
 });
 
-test('at the last epoch of a producer id a marker cannot be newer', () => {
+test('accepts a marker with an equal epoch when the epoch is exhausted', () => {
   const last = { transactionVersion: 2, producerEpoch: 32_767 };
   assert.equal(markerError(entry({ epoch: 32_767 }), last), undefined);
 });
 
-test('a coordinator that was replaced cannot end a transaction; a marker for an unknown producer is taken', () => {
+test('fences an older coordinator and accepts a marker for an unknown producer', () => {
   assert.equal(markerError(entry(), { coordinatorEpoch: 4 }), ErrorCode.TRANSACTION_COORDINATOR_FENCED);
   assert.equal(markerError(entry(), { coordinatorEpoch: 6 }), undefined);
   assert.equal(markerError(undefined, { coordinatorEpoch: 0 }), undefined);

@@ -56,7 +56,7 @@ export function checkSequenced(
   if (verdict.kind === 'next' && (entry?.transactionFirstOffset ?? -1) >= 0 && !batch.transactional) {
     return refused(
       ErrorCode.INVALID_TXN_STATE,
-      `Producer ${batch.producerId} has a transaction open and sent a batch that belongs to none.`,
+      `Producer ${batch.producerId} sent a non-transactional batch while it has an open transaction.`,
     );
   }
   return verdict;
@@ -73,17 +73,17 @@ function checkSequence(
   if (verification !== undefined) {
     const { lowestSequence, bumpsEpochs } = verification;
     if (bumpsEpochs && batch.baseSequence !== 0 && (entry?.batches.length ?? 0) === 0)
-      return outOfOrder(batch, 'its first batch here begins with sequence 0');
+      return outOfOrder(batch, 'its first batch in this partition must have sequence 0');
     if (batch.baseSequence > lowestSequence)
-      return outOfOrder(batch, `sequence ${lowestSequence} has been refused before it`);
+      return outOfOrder(batch, `the earlier sequence ${lowestSequence} was rejected and must be sent first`);
   }
   // Accept any sequence from an unknown producer, whose state may have been deleted or expired.
   if (entry === undefined) return NEXT;
   if (!sameEpoch)
-    return batch.baseSequence === 0 ? NEXT : outOfOrder(batch, 'a new epoch begins with sequence 0');
+    return batch.baseSequence === 0 ? NEXT : outOfOrder(batch, 'a new epoch must start at sequence 0');
   const last = entry.batches.at(-1);
   const expected = last === undefined ? 0 : addToSequence(last.lastSequence, 1);
-  return batch.baseSequence === expected ? NEXT : outOfOrder(batch, `the next sequence is ${expected}`);
+  return batch.baseSequence === expected ? NEXT : outOfOrder(batch, `the expected sequence is ${expected}`);
 }
 
 function duplicateOf(entry: ProducerEntry, batch: SequencedBatch): ProducedBatch | undefined {
@@ -117,7 +117,7 @@ export function checkMarker(
   if (coordinatorEpoch < entry.coordinatorEpoch) {
     return refused(
       ErrorCode.TRANSACTION_COORDINATOR_FENCED,
-      `The marker for producer ${producerId} comes from a coordinator of epoch ${coordinatorEpoch}; one of epoch ${entry.coordinatorEpoch} has written already.`,
+      `The marker for producer ${producerId} has coordinator epoch ${coordinatorEpoch}, which is ` + `older than the current coordinator epoch ${entry.coordinatorEpoch}.`,
     );
   }
   return undefined;
@@ -128,7 +128,7 @@ export function checkEpoch(entry: ProducerEntry | undefined, batch: SequencedBat
   if (entry === undefined || batch.producerEpoch >= entry.epoch) return undefined;
   return refused(
     ErrorCode.INVALID_PRODUCER_EPOCH,
-    `Producer ${batch.producerId} wrote with epoch ${batch.producerEpoch}, but epoch ${entry.epoch} has written already: another instance replaced it.`,
+    `Producer ${batch.producerId} sent epoch ${batch.producerEpoch}, which is older than the ` + `current epoch ${entry.epoch}. Another instance has fenced it.`,
   );
 }
 

@@ -27,7 +27,7 @@ function errorOf(state: ProducerState, each: SequencedBatch): number {
   return verdict.error;
 }
 
-test('sequences follow one another; a gap is out of order', () => {
+test('accepts consecutive sequences and rejects a gap', () => {
   const state = new ProducerState();
   appendAll(state, [batch(0, 3), batch(3, 2)]);
   assert.equal(state.check(batch(5)).kind, 'next');
@@ -35,7 +35,7 @@ test('sequences follow one another; a gap is out of order', () => {
   assert.equal(errorOf(state, batch(4)), ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER);
 });
 
-test('each of the last five batches is recognised when it comes again, with its first offset', () => {
+test('detects a duplicate of each of the last five batches and returns its offset', () => {
   const state = new ProducerState();
   const batches = Array.from({ length: 8 }, (_, i) => batch(i * 2, 2));
   appendAll(state, batches, 100);
@@ -49,7 +49,7 @@ test('each of the last five batches is recognised when it comes again, with its 
   }
 });
 
-test('a producer that is not known may begin anywhere; a new epoch begins with 0; an old epoch is fenced', () => {
+test('an unknown producer may start at any sequence, a new epoch starts at 0, and an old epoch is fenced', () => {
   const state = new ProducerState();
   appendAll(state, [batch(41)]);
   assert.equal(errorOf(state, batch(3, 1, 1)), ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER);
@@ -67,7 +67,7 @@ test('sequences wrap from 2^31 - 1 to 0', () => {
   assert.equal(across.check(batch(2)).kind, 'next');
 });
 
-test('what was discarded leaves no trace, whatever was durable before', () => {
+test('a discard restores exactly the durable state', () => {
   fc.assert(
     fc.property(
       fc.array(fc.record({ id: fc.integer({ min: 0, max: 2 }), bump: fc.boolean() }), { maxLength: 30 }),
@@ -93,7 +93,7 @@ test('what was discarded leaves no trace, whatever was durable before', () => {
   );
 });
 
-test('silent producers are forgotten, but not one with a write that is not durable yet', () => {
+test('expires idle producers unless they have a non-durable append', () => {
   const state = new ProducerState();
   state.append(batch(0, 1, 0, 1), 0, 0, 100);
   state.durable(1);
@@ -105,7 +105,7 @@ test('silent producers are forgotten, but not one with a write that is not durab
   );
 });
 
-test('a snapshot brings back the whole window; a damaged one is refused', () => {
+test('a snapshot restores the whole window, and a corrupt one is rejected', () => {
   const state = new ProducerState();
   appendAll(state, [batch(0, 3), batch(3, 2), batch(5), batch(0x10, 4, 0, 9)], 50);
   const bytes = encodeProducerSnapshot(state) as Uint8Array;
@@ -124,7 +124,7 @@ test('a snapshot brings back the whole window; a damaged one is refused', () => 
   );
 });
 
-test("a snapshot of Kafka's own, without the windows, gives the last batch", () => {
+test('a Kafka snapshot without the trailer restores the last batch', () => {
   const state = new ProducerState();
   appendAll(state, [batch(0, 3), batch(3, 2)], 10);
   const ours = Buffer.from(encodeProducerSnapshot(state) as Uint8Array);
@@ -155,7 +155,7 @@ function crc32cOf(bytes: Uint8Array): number {
   return (crc ^ 0xffff_ffff) >>> 0;
 }
 
-test('a producer with an open transaction is not forgotten, whatever its age, and is after its end', () => {
+test('a producer with an open transaction expires only after its marker is durable', () => {
   const state = new ProducerState();
   const transactional = { ...batch(0), transactional: true };
   state.append(transactional, 0, 1000, 1000);
@@ -173,7 +173,7 @@ test('a producer with an open transaction is not forgotten, whatever its age, an
   assert.equal(state.expire(1_000_000), 1);
 });
 
-test('an abort tells the last stable offset behind it: the first transaction that is still open', () => {
+test('an aborted transaction records the first offset of the oldest open transaction as its last stable offset', () => {
   const state = new ProducerState();
   for (const producerId of [7, 8, 9])
     state.append({ ...batch(0, 1, 0, producerId), transactional: true }, producerId, 0, 0);
@@ -183,7 +183,7 @@ test('an abort tells the last stable offset behind it: the first transaction tha
   assert.deepEqual([aborted(8, 10), aborted(7, 11), aborted(9, 12), aborted(7, 13)], [7, 9, 13, undefined]);
 });
 
-test('a snapshot keeps open transactions and the epochs of coordinators', () => {
+test('a snapshot preserves open transactions and coordinator epochs', () => {
   const state = new ProducerState();
   state.append({ ...batch(0), transactional: true }, 5, 1000, 1000);
   const marker = { producerId: 8, producerEpoch: 4, coordinatorEpoch: 9, committed: true };
@@ -194,7 +194,7 @@ test('a snapshot keeps open transactions and the epochs of coordinators', () => 
   assert.equal(restored.transactions.firstUnstableOffset, 5);
 });
 
-test('when the first batch of an unknown producer is lost or refused, no later one goes first', () => {
+test('later batches of an unknown producer cannot overtake a discarded or rejected first batch', () => {
   const state = new ProducerState();
   appendAll(state, [batch(3), batch(4)]);
   state.discard(0);
@@ -202,5 +202,5 @@ test('when the first batch of an unknown producer is lost or refused, no later o
   state.refused(batch(3));
   assert.equal(errorOf(state, batch(4)), ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER);
   appendAll(state, [batch(3), batch(4), batch(5)]);
-  assert.equal(state.check(batch(7, 1, 0, 8)).kind, 'next', 'others begin anywhere');
+  assert.equal(state.check(batch(7, 1, 0, 8)).kind, 'next', 'other producers may start at any sequence');
 });

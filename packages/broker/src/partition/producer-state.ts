@@ -65,7 +65,7 @@ export class ProducerState {
   readonly #memory: ProducerMemory | undefined;
   /** Modified only by #set. */
   readonly #entries = new Map<number, ProducerEntry>();
-  readonly #refused: RefusedSequences;
+  readonly #rejectedSequences: RefusedSequences;
   /** Non-durable appends, oldest first. Entries before `#undoStart` are already durable. */
   #undo: Undo[] = [];
   #undoStart = 0;
@@ -73,7 +73,7 @@ export class ProducerState {
   /** @param memory the limit that entries are charged to. Without it, they are unlimited. */
   constructor(memory?: ProducerMemory) {
     this.#memory = memory;
-    this.#refused = new RefusedSequences(memory?.noted);
+    this.#rejectedSequences = new RefusedSequences(memory?.noted);
   }
 
   get size(): number {
@@ -92,7 +92,7 @@ export class ProducerState {
   check(batch: SequencedBatch, verification?: Verification): SequenceVerdict {
     const entry = this.#entries.get(batch.producerId);
     const refused =
-      entry === undefined ? this.#refused.lowest(batch.producerId, batch.producerEpoch) : undefined;
+      entry === undefined ? this.#rejectedSequences.lowest(batch.producerId, batch.producerEpoch) : undefined;
     if (refused === undefined) return checkSequenced(entry, batch, verification);
     const lowestSequence = Math.min(refused, verification?.lowestSequence ?? refused);
     return checkSequenced(entry, batch, { lowestSequence, bumpsEpochs: verification?.bumpsEpochs ?? false });
@@ -104,7 +104,7 @@ export class ProducerState {
    */
   refused(batch: SequencedBatch): void {
     if (batch.baseSequence >= 0 && !this.#entries.has(batch.producerId))
-      this.#refused.note(batch.producerId, batch.producerEpoch, batch.baseSequence);
+      this.#rejectedSequences.note(batch.producerId, batch.producerEpoch, batch.baseSequence);
   }
 
   /** Returns an error if the batch's epoch is older than the producer's current epoch. */
@@ -194,7 +194,7 @@ export class ProducerState {
   clear(): void {
     for (const producerId of this.#entries.keys()) this.#set(producerId, undefined);
     this.transactions.clear();
-    this.#refused.clear();
+    this.#rejectedSequences.clear();
     this.#undo = [];
     this.#undoStart = 0;
   }
@@ -269,7 +269,7 @@ export class ProducerState {
     this.#set(producerId, undefined);
     const first = lost?.batches[0];
     if (lost !== undefined && first !== undefined)
-      this.#refused.note(producerId, lost.epoch, first.firstSequence);
+      this.#rejectedSequences.note(producerId, lost.epoch, first.firstSequence);
   }
 
   #put(
@@ -280,7 +280,7 @@ export class ProducerState {
     nowMs: number,
     client: number,
   ): void {
-    if (before === undefined) this.#refused.forget(batch.producerId);
+    if (before === undefined) this.#rejectedSequences.forget(batch.producerId);
     const sameEpoch = before !== undefined && before.epoch === batch.producerEpoch;
     const known = sameEpoch ? before.batches : [];
     let transactionFirstOffset = before?.transactionFirstOffset ?? -1;

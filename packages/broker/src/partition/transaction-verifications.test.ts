@@ -61,7 +61,7 @@ class Transcript {
   }
 }
 
-test('the first batch asks, those behind it wait for the same answer, others do not wait', async () => {
+test('later batches of a producer share the first batch\'s request, and other producers are independent', async () => {
   const transcript = new Transcript();
   transcript.batch('a', 0);
   transcript.batch('b', 1);
@@ -71,7 +71,7 @@ test('the first batch asks, those behind it wait for the same answer, others do 
   assert.deepEqual(await transcript.answer(), ['other']);
 });
 
-test('a batch that continues an open transaction asks nobody', () => {
+test('a batch that continues an open transaction needs no verification', () => {
   const transcript = new Transcript();
   transcript.open.set(7, 3);
   transcript.batch('a', 5, 3);
@@ -79,7 +79,7 @@ test('a batch that continues an open transaction asks nobody', () => {
   assert.equal(transcript.questions, 0);
 });
 
-test('an error is the answer to all that wait, and the smallest refused sequence is remembered until a batch gets in', async () => {
+test('an error fails all queued batches, and the lowest sequence is retained until an append', async () => {
   const transcript = new Transcript();
   transcript.batch('a', 4);
   transcript.batch('b', 5);
@@ -91,18 +91,18 @@ test('an error is the answer to all that wait, and the smallest refused sequence
   assert.equal(transcript.verifications.of(7), undefined);
 });
 
-test('a marker that comes in between voids the answer; what arrives behind the marker asks again', async () => {
+test('a marker invalidates the response, and later batches are verified again', async () => {
   const transcript = new Transcript();
   transcript.bumpsEpochs = false;
   transcript.batch('late', 0);
   transcript.verifications.appended(7);
   transcript.batch('next', 0);
-  assert.equal(transcript.questions, 1, 'in order: it waits behind the one before');
+  assert.equal(transcript.questions, 1, 'the later batch is queued');
   assert.deepEqual(await transcript.answer(), [`late: ${ErrorCode.INVALID_TXN_STATE}`]);
   assert.deepEqual(await transcript.answer(), ['next']);
 });
 
-test('a marker between the answer and the append is seen by who asks then', async () => {
+test('a marker between the response and the append invalidates the verification', async () => {
   const transcript = new Transcript();
   transcript.batch('a', 0);
   await transcript.answer();
@@ -114,7 +114,7 @@ test('a marker between the answer and the append is seen by who asks then', asyn
   assert.equal(verified(), true, 'the first batch was appended: this one continues its transaction');
 });
 
-test('an answer for one epoch says nothing about another', async () => {
+test('a response for one epoch does not apply to another', async () => {
   const transcript = new Transcript();
   transcript.batch('old', 3, 0);
   transcript.batch('new', 0, 1);
@@ -124,14 +124,14 @@ test('an answer for one epoch says nothing about another', async () => {
   assert.equal(transcript.verifications.of(7)?.lowestSequence, 0);
 });
 
-test('when the leadership went away while the coordinator was asked, nothing is appended', async () => {
+test('rejects the batch if leadership moved during verification', async () => {
   const transcript = new Transcript();
   transcript.batch('a');
   transcript.leads = false;
   assert.deepEqual(await transcript.answer(), [`a: ${ErrorCode.NOT_LEADER_OR_FOLLOWER}`]);
 });
 
-test('only so many batches wait behind a question', () => {
+test('limits the number of queued batches', () => {
   const transcript = new Transcript();
   for (let i = 0; i <= MAX_BATCHES_BEHIND_VERIFICATION + 1; i++) transcript.batch(`${i}`, i);
   assert.deepEqual(transcript.said, [
@@ -139,7 +139,7 @@ test('only so many batches wait behind a question', () => {
   ]);
 });
 
-test('of producers whose batches were refused the oldest are forgotten first, and all in time', async () => {
+test('evicts the oldest entries of rejected producers and expires the rest', async () => {
   const transcript = new Transcript();
   for (let id = 0; id <= MAX_NOTES_OF_PARTITION; id++) {
     transcript.batch('x', 0, 0, id);
@@ -151,14 +151,14 @@ test('of producers whose batches were refused the oldest are forgotten first, an
   assert.equal(transcript.verifications.of(MAX_NOTES_OF_PARTITION), undefined);
 });
 
-test('the end of the last transaction is waited for, its marker voids nothing, and all who wait are asked for again', async () => {
+test('retries all queued batches after CONCURRENT_TRANSACTIONS, despite the previous transaction\'s marker', async () => {
   const transcript = new Transcript();
   transcript.pauses = 2;
   transcript.batch('a', 0, 1);
   assert.deepEqual(await transcript.answer(ErrorCode.CONCURRENT_TRANSACTIONS), []);
   transcript.verifications.appended(7);
   transcript.batch('b', 1, 1);
-  assert.equal(transcript.questions, 0, 'it waits behind the first');
+  assert.equal(transcript.questions, 0, 'the second batch is queued');
   transcript.paused.shift()!();
   await soon();
   assert.equal(transcript.questions, 1);
@@ -166,7 +166,7 @@ test('the end of the last transaction is waited for, its marker voids nothing, a
   assert.equal(transcript.verified.get('b')!(), true);
 });
 
-test('with version 2 it ended the last transaction: what was asked is asked again, in order', async () => {
+test('with version 2, a marker during verification causes a retry in order', async () => {
   const transcript = new Transcript();
   transcript.batch('a', 0, 1);
   transcript.batch('b', 1, 1);
@@ -178,7 +178,7 @@ test('with version 2 it ended the last transaction: what was asked is asked agai
   assert.equal(transcript.verified.get('a')!(), true);
 });
 
-test('a marker behind the second question voids its answer as ever', async () => {
+test('a marker during the retry invalidates its response', async () => {
   const transcript = new Transcript();
   transcript.bumpsEpochs = false;
   transcript.pauses = 1;
@@ -190,7 +190,7 @@ test('a marker behind the second question voids its answer as ever', async () =>
   assert.deepEqual(await transcript.answer(), [`a: ${ErrorCode.INVALID_TXN_STATE}`]);
 });
 
-test('an end that takes too long is told to the producer', async () => {
+test('returns CONCURRENT_TRANSACTIONS when the retry time is used up', async () => {
   const transcript = new Transcript();
   transcript.batch('a', 0, 1);
   assert.deepEqual(await transcript.answer(ErrorCode.CONCURRENT_TRANSACTIONS), [
@@ -198,11 +198,11 @@ test('an end that takes too long is told to the producer', async () => {
   ]);
 });
 
-test('a marker stays seen by who was answered before it, whatever is asked later', async () => {
+test('a retry does not revalidate a batch that a marker has invalidated', async () => {
   const transcript = new Transcript();
   transcript.pauses = 1;
   transcript.batch('a', 0, 1);
-  assert.deepEqual(await transcript.answer(), ['a'], 'it is being recompressed, say');
+  assert.deepEqual(await transcript.answer(), ['a'], 'the batch is verified but not yet appended');
   transcript.batch('b', 1, 1);
   await transcript.answer(ErrorCode.CONCURRENT_TRANSACTIONS);
   transcript.verifications.appended(7);
@@ -212,7 +212,7 @@ test('a marker stays seen by who was answered before it, whatever is asked later
   assert.deepEqual([transcript.verified.get('a')!(), transcript.verified.get('b')!()], [false, true]);
 });
 
-test('nor does a second question hide a later marker', async () => {
+test('a marker after a retry invalidates all verified batches', async () => {
   const transcript = new Transcript();
   transcript.pauses = 1;
   transcript.batch('a', 0, 1);
@@ -227,7 +227,7 @@ test('nor does a second question hide a later marker', async () => {
   assert.deepEqual([transcript.verified.get('a')!(), transcript.verified.get('b')!()], [false, false]);
 });
 
-test('an answer whose producer was forgotten does not hold: its marker would not be seen', async () => {
+test('an evicted or expired verification is invalid', async () => {
   const transcript = new Transcript();
   for (let id = 0; id <= MAX_NOTES_OF_PARTITION; id++) {
     transcript.batch(`${id}`, 0, 0, id);

@@ -31,7 +31,7 @@ import type { SequencedBatch } from './sequenced-batch.ts';
 export const MAX_BATCHES_BEHIND_VERIFICATION = 32;
 
 /** The error message for a batch whose transaction ended before it could be appended. */
-export const ENDED = 'The transaction of the batch has ended here since its coordinator was asked.';
+export const ENDED = 'The transaction ended in this partition after it was verified and before the batch was appended.';
 const NEVER: Verified = () => false;
 
 /** Connects a batch to its transaction coordinator. */
@@ -201,7 +201,7 @@ export class TransactionVerifications {
     if (asked.waiting.length > MAX_BATCHES_BEHIND_VERIFICATION) {
       unverified.settle(
         ErrorCode.NOT_ENOUGH_REPLICAS,
-        `${MAX_BATCHES_BEHIND_VERIFICATION} batches of the producer wait for the coordinator of their transaction already.`,
+        `The producer already has ${MAX_BATCHES_BEHIND_VERIFICATION} batches waiting for transaction ` + 'verification.',
         NEVER,
       );
       return;
@@ -223,7 +223,7 @@ export class TransactionVerifications {
       // The response does not apply to another epoch or to the next transaction.
       if (i >= answered || batch.producerEpoch !== first.producerEpoch) others.push(unverified);
       else if (!gate.leads())
-        unverified.settle(ErrorCode.NOT_LEADER_OR_FOLLOWER, 'Another broker leads the partition now.', NEVER);
+        unverified.settle(ErrorCode.NOT_LEADER_OR_FOLLOWER, 'This broker is no longer the leader of the partition.', NEVER);
       else if (error !== ErrorCode.NONE) unverified.settle(error, reasonOf(error), NEVER);
       else if (!verified() && gate.bumpsEpochs) others.push(unverified);
       else if (!verified()) unverified.settle(ErrorCode.INVALID_TXN_STATE, ENDED, NEVER);
@@ -238,7 +238,7 @@ function reasonOf(error: ErrorCode): string | null {
     case ErrorCode.INVALID_TXN_STATE:
       return 'The partition was not added to the transaction.';
     case ErrorCode.NOT_ENOUGH_REPLICAS:
-      return 'The coordinator of the transaction could not be asked now whether the partition is part of it.';
+      return 'Unable to verify that the partition was added to the transaction: the transaction coordinator ' + 'is unavailable.';
     default:
       return null;
   }

@@ -277,7 +277,7 @@ class TransactionWorld {
     const known = this.forgetful ? understand(whole, start, end) : expected;
     assert(
       stable >= expected.lastStableOffset && stable <= known.lastStableOffset,
-      `the last stable offset ${stable} is from ${expected.lastStableOffset} to ${known.lastStableOffset}`,
+      `the last stable offset ${stable} must be between ${expected.lastStableOffset} and ` + `${known.lastStableOffset}`,
     );
     for (const from of new Set([start, Math.floor((start + end) / 2), Math.max(start, end - 3)])) {
       const bytes = await this.read(from, stable);
@@ -320,7 +320,7 @@ function endOf(bytes: Uint8Array): number {
   return end;
 }
 
-test('what read_committed sees is what the whole log means, through failed commits, deletions and restarts', async () => {
+test('read_committed matches the model across failed commits, deletions and restarts', async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(step, { minLength: 5, maxLength: 60 }), fc.nat(1000), async (steps, seed) => {
       const world = new TransactionWorld(
@@ -342,7 +342,7 @@ test('what read_committed sees is what the whole log means, through failed commi
 const CHECKPOINT_CALLS = 45;
 
 for (const how of ['kill', 'powerCut'] as const) {
-  test(`a checkpoint that a ${how} cuts short at any call of the disk loses no aborted transaction`, async () => {
+  test(`a ${how} at any disk call of a checkpoint loses no aborted transaction`, async () => {
     for (let into = 0; into <= CHECKPOINT_CALLS; into++) {
       const world = new TransactionWorld(await LogWorld.start({ walFileBytes: 16 * KB }, into));
       await world.open();

@@ -4,7 +4,7 @@ import { OwnConnections } from './own-connections.ts';
 
 const at = (port: number) => ({ host: '127.0.0.1', port });
 
-test('who comes from the same port to another broker is a stranger', () => {
+test('does not trust a connection from the same port to another broker', () => {
   const own = new OwnConnections();
   const opened = { local: at(40_000), remote: at(9092) };
   own.opened(opened);

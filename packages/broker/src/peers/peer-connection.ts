@@ -78,7 +78,7 @@ export class PeerConnection {
       if (responseHeaderVersion(request.apiKey, version) >= 1) reader.unknownTags();
       return response.decode(reader, version);
     } catch (error) {
-      throw new PeerError('UNREACHABLE', 'the answer cannot be read', { cause: error });
+      throw new PeerError('UNREACHABLE', 'failed to decode the response', { cause: error });
     }
   }
 
@@ -87,22 +87,22 @@ export class PeerConnection {
    * closes the connection.
    */
   left(): void {
-    this.#end('UNKNOWN_BROKER', 'it is no part of the cluster any more');
+    this.#end('UNKNOWN_BROKER', 'the broker has left the cluster');
   }
 
   close(): void {
     this.#closed = true;
-    this.#end('CLOSED', 'this broker stops');
+    this.#end('CLOSED', 'this broker is shutting down');
   }
 
   #exchange(frameOf: (correlationId: number) => Uint8Array): Promise<Uint8Array> {
     const { clock } = this.#options;
-    if (this.#closed) return rejected('CLOSED', 'this broker stops');
-    if (this.#options.address() === undefined) return rejected('UNKNOWN_BROKER', 'there is no such broker');
+    if (this.#closed) return rejected('CLOSED', 'this broker is shutting down');
+    if (this.#options.address() === undefined) return rejected('UNKNOWN_BROKER', 'the broker is not in the cluster metadata');
     if (clock.monotonic() < this.#notBeforeMs)
-      return rejected('UNREACHABLE', 'it could not be reached a moment ago');
+      return rejected('UNREACHABLE', 'the broker is unreachable, waiting for the reconnect backoff');
     if (this.#waiting.size >= MAX_WAITING)
-      return rejected('UNREACHABLE', `${MAX_WAITING} requests wait for it already`);
+      return rejected('UNREACHABLE', `the broker already has ${MAX_WAITING} pending requests`);
     return this.#send(frameOf, this.#connection);
   }
 
@@ -142,7 +142,7 @@ export class PeerConnection {
         over = true;
         if (own !== undefined) this.#options.ownConnections.closed(own);
         if (own === undefined || (this.#connection !== own && this.#loggingIn !== own)) return;
-        this.#end('UNREACHABLE', error?.message ?? 'the connection ended');
+        this.#end('UNREACHABLE', error?.message ?? 'the connection was closed');
       },
     };
     const opened = (connection: Connection): ConnectionHandler => {
@@ -155,7 +155,7 @@ export class PeerConnection {
         this.#connecting = false;
         if (this.#closed || over || this.#waiting.size === 0) {
           connection.destroy();
-          if (!this.#closed && over) this.#failed(new Error('the connection ended at once'));
+          if (!this.#closed && over) this.#failed(new Error('the connection was closed immediately after connecting'));
           return;
         }
         void this.#logIn(connection);
@@ -208,8 +208,8 @@ export class PeerConnection {
     const waiting = this.#waiting.get(correlationId);
     if (waiting === undefined) return;
     this.#waiting.delete(correlationId);
-    waiting.reject(new PeerError('TIMED_OUT', `no answer in ${this.#options.requestTimeoutMs} ms`));
-    this.#end('UNREACHABLE', 'an earlier request was not answered in time');
+    waiting.reject(new PeerError('TIMED_OUT', `no response within ${this.#options.requestTimeoutMs} ms`));
+    this.#end('UNREACHABLE', 'the connection was closed because an earlier request timed out');
   }
 
   /** Closes the connection and rejects all pending requests. */
@@ -249,7 +249,7 @@ class AnswerReader {
     while (this.#bytes >= LENGTH_SIZE) {
       const length = this.#whole().readInt32BE(0);
       if (length < CORRELATION_ID_SIZE || length > MAX_ANSWER_BYTES)
-        throw new Error(`an answer of ${length} bytes was announced, the limit is ${MAX_ANSWER_BYTES}`);
+        throw new Error(`invalid response length ${length}: the limit is ${MAX_ANSWER_BYTES} bytes`);
       if (this.#bytes < LENGTH_SIZE + length) return;
       const all = this.#whole();
       const end = LENGTH_SIZE + length;

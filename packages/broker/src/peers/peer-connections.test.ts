@@ -149,7 +149,7 @@ function story(name: string, body: (world: World) => Promise<void>): void {
   });
 }
 
-story('many requests go over one connection, each gets its own answer', async (world) => {
+story('pipelines requests over one connection and matches each response', async (world) => {
   await world.listen();
   const answers = await Promise.all([1, 2, 3, 4, 5].map((id) => world.ask(id)));
   assert.deepEqual(answers, ['1', '2', '3', '4', '5']);
@@ -157,7 +157,7 @@ story('many requests go over one connection, each gets its own answer', async (w
   assert.equal(world.connections, 1);
 });
 
-story('who waits for a broker that is silent hears at once that it has left the cluster', async (world) => {
+story('fails pending requests immediately when an unresponsive broker leaves the cluster', async (world) => {
   await world.listen();
   world.behaviour = () => {};
   const asked = world.ask(1);
@@ -168,10 +168,10 @@ story('who waits for a broker that is silent hears at once that it has left the 
   assert.equal(await asked, 'UNKNOWN_BROKER');
   world.takesPart = true;
   world.behaviour = answer;
-  assert.equal(await world.ask(2), '2', 'it has come back');
+  assert.equal(await world.ask(2), '2', 'the broker has rejoined');
 });
 
-story('what a broker asks of itself takes no connection', async (world) => {
+story('handles a request to itself without a connection', async (world) => {
   const request = requestOf(1);
   assert.deepEqual(await world.peers.ask(1, WRITE_MARKERS, request), {
     apiKey: ApiKey.WriteTxnMarkers,
@@ -180,10 +180,10 @@ story('what a broker asks of itself takes no connection', async (world) => {
 });
 
 story(
-  'a broker that is not there, or not known, is an error; and it is found once it is there',
+  'fails for an unreachable or unknown broker and connects once it is listening',
   async (world) => {
     assert.equal(await world.ask(1), 'UNREACHABLE');
-    assert.equal(await world.ask(2), 'UNREACHABLE', 'at once, while it is left alone');
+    assert.equal(await world.ask(2), 'UNREACHABLE', 'fails immediately during the backoff');
     await assert.rejects(world.peers.ask(3, WRITE_MARKERS, requestOf(1)), { code: 'UNKNOWN_BROKER' });
     await world.listen();
     await world.sleep(100);
@@ -192,7 +192,7 @@ story(
 );
 
 story(
-  'a broker that is never there is left alone for longer and longer, but never for good',
+  'caps the reconnect backoff for a broker that stays unreachable',
   async (world) => {
     for (let attempt = 0; attempt < 20; attempt++) {
       await world.ask(attempt);
@@ -205,7 +205,7 @@ story(
 );
 
 story(
-  'a connection that is cut rejects whoever waits, and the next request makes a new one',
+  'a disconnect fails pending requests and the next request reconnects',
   async (world) => {
     await world.listen();
     world.behaviour = (request, reply, connection) => {
@@ -221,7 +221,7 @@ story(
 );
 
 story(
-  'an answer that is lost is an error in time; answers that come too late are nobody else’s',
+  'times out a lost response and never matches a late response to another request',
   async (world) => {
     await world.listen();
     const late: (() => void)[] = [];
@@ -236,7 +236,7 @@ story(
   },
 );
 
-story('a slow peer is waited for', async (world) => {
+story('waits for a slow peer within the timeout', async (world) => {
   await world.listen();
   world.behaviour = (request, reply, connection) => {
     void world.sleep(900).then(() => answer(request, reply, connection));
@@ -244,7 +244,7 @@ story('a slow peer is waited for', async (world) => {
   assert.equal(await world.ask(1), '1');
 });
 
-story('an answer that cannot be is the end of the connection, not of the broker', async (world) => {
+story('a malformed response closes the connection and later requests succeed', async (world) => {
   await world.listen();
   world.behaviour = (_request, _reply, connection) =>
     connection.write([Uint8Array.of(0x7f, 0xff, 0xff, 0xff, 1, 2, 3, 4)]);
@@ -256,7 +256,7 @@ story('an answer that cannot be is the end of the connection, not of the broker'
   assert.equal(await world.ask(3), '3');
 });
 
-story('whoever waits when the broker stops is told so, and whoever comes later', async (world) => {
+story('rejects pending and new requests with CLOSED after close', async (world) => {
   await world.listen();
   world.behaviour = () => {};
   const waiting = world.ask(1);

@@ -47,12 +47,12 @@ export class PeerConnections implements Peers {
     { request, response }: PeerApi<Request, Response>,
     message: Request,
   ): Promise<Response> {
-    if (this.#closed) throw new PeerError('CLOSED', 'this broker stops');
+    if (this.#closed) throw new PeerError('CLOSED', 'this broker is shutting down');
     if (brokerId === this.#options.brokerId) {
       try {
         return (await this.#options.own(request.apiKey, message)) as Response;
       } catch (error) {
-        throw new PeerError('UNREACHABLE', 'this broker failed to answer itself', { cause: error });
+        throw new PeerError('UNREACHABLE', 'this broker failed to handle its own request', { cause: error });
       }
     }
     return this.#to(brokerId).request(request, response, message);

@@ -28,16 +28,16 @@ export async function logInToPeer(
 ): Promise<void> {
   const handshake = newSaslHandshakeRequest({ mechanism: PEER_MECHANISM });
   const { errorCode } = await ask(saslHandshakeRequest, saslHandshakeResponse, handshake);
-  if (errorCode !== 0) throw new Error('it does not know how processes of a cluster log in');
+  if (errorCode !== 0) throw new Error('peer authentication failed: the peer does not support the cluster\'s SASL mechanism');
   const say = async (message: string): Promise<string> => {
     const request = newSaslAuthenticateRequest({ authBytes: Buffer.from(message) });
     const answer = await ask(saslAuthenticateRequest, saslAuthenticateResponse, request);
-    if (answer.errorCode !== 0) throw new Error('it does not take this process for one of its cluster');
+    if (answer.errorCode !== 0) throw new Error('peer authentication failed: the peer rejected this process\'s cluster credentials');
     return Buffer.from(answer.authBytes).toString('latin1');
   };
   const nonce = newNonce(random);
   const [theirs = '', proof = ''] = (await say(`${id} ${nonce}`)).split(' ');
   const talk = { nonces: [nonce, theirs] as const, binding };
-  if (!isProof(proof, 'asked', secret, talk)) throw new Error('it is no process of this cluster');
+  if (!isProof(proof, 'asked', secret, talk)) throw new Error('peer authentication failed: the peer did not prove that it belongs to this cluster');
   await say(proofOf('asks', secret, talk));
 }

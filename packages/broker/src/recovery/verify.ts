@@ -167,9 +167,9 @@ export async function verifyCluster(context: RecoveryContext, options: VerifyOpt
   }
   const gaps = await database.transaction(async (queries) => {
     await queries.query({ name: '', text: `set local statement_timeout = ${SCAN_LIMIT_MS}` });
-    return queries.query<Omit<Finding, 'problem'>>(GAPS);
+    return queries.query<{ number: number; baseOffset: number; nextOffset: number }>(GAPS);
   });
-  for (const gap of gaps) findings.push({ ...gap, problem: 'no-row' });
+  for (const { number: id, ...gap } of gaps) findings.push({ ...gap, number: id, problem: 'no-row' });
   const partitions = await database.query<PartitionRow>(PARTITIONS);
   const totals = { referencedBytes: 0, unreferencedObjects: 0, unreferencedBytes: 0 };
   for (const [id, bytes] of sizes) {
@@ -217,7 +217,7 @@ async function* references(database: Queries, { checksums }: VerifyOptions): Asy
     });
   }
   for (let after = [-1, -1]; ;) {
-    const rows = await database.query<Reference>(ROWS, after);
+    const page = await database.query<Span & RowPlace & { readonly number: number }>(ROWS, after); const rows = page.map(({ number: id, ...row }): Reference => ({ ...row, number: id }));
     const last = rows.at(-1);
     if (last === undefined) return;
     yield rows.map((row) => ({ ...row, object: row.object ?? undefined }));

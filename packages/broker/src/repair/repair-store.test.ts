@@ -45,8 +45,8 @@ async function recordsOf(world: LogWorld, log: PartitionLog): Promise<number[]> 
   return found;
 }
 
-describe('giving up what is lost', () => {
-  it('finds nothing in a folder that is whole, and changes nothing', async () => {
+describe('repairLogs', () => {
+  it('reports and changes nothing in an intact directory', async () => {
     const world = await killed();
     assert.deepEqual(await repair(world, true), { partitions: ['topic-0', 'topic-1'], damaged: [] });
     await world.openStore();
@@ -64,9 +64,9 @@ describe('giving up what is lost', () => {
       ],
     ],
     ['one batch', (world) => world.overwrite(segment(20), 2 * 200 + 100, Buffer.from([0xee])), [[22, 23]]],
-    ['the whole folder', (world) => world.run(world.disk.removeTree(`${FOLDER}/topic-0`)), [[0, 40]]],
+    ['the whole directory', (world) => world.run(world.disk.removeTree(`${FOLDER}/topic-0`)), [[0, 40]]],
   ] as [string, (world: LogWorld) => Promise<void>, [number, number][]][]) {
-    it(`names the offsets of ${what} and keeps all others`, async () => {
+    it(`reports the offsets of ${what} as lost and keeps all others`, async () => {
       const world = await killed();
       await harm(world);
       const before = (await repair(world, false)).damaged;
@@ -76,7 +76,7 @@ describe('giving up what is lost', () => {
         [['topic-0', lost.map(([from, to]) => ({ from, to }))]],
       );
       assert.equal((await repair(world, true)).damaged[0]!.givenUp, true);
-      assert.deepEqual((await repair(world, false)).damaged, [], 'it is whole now');
+      assert.deepEqual((await repair(world, false)).damaged, [], 'the log is intact after the repair');
       for (let start = 0; start < 2; start++) {
         await world.openStore();
         const log = await world.open(0, CONFIG);
@@ -94,20 +94,20 @@ describe('giving up what is lost', () => {
     });
   }
 
-  it('puts damaged files into quarantine', async () => {
+  it('quarantines corrupt files', async () => {
     const world = await killed();
     await world.overwrite(segment(20), 500, Buffer.from([0xee]));
     const damaged = await world.content(segment(20));
     const { problems } = (await repair(world, true)).damaged[0]!;
     assert.match(
       problems.join(),
-      /topic-0\/0+20.log is damaged at byte 400: the checksum of the batch is wrong/,
+      /topic-0\/0+20.log is corrupt at byte 400: batch checksum mismatch/,
     );
     assert.deepEqual(await world.names('quarantine'), [segment(20).replace('/', '-')]);
     assert.deepEqual(await world.content(`quarantine/${segment(20).replace('/', '-')}`), damaged);
   });
 
-  it('can be interrupted at any time', async () => {
+  it('can be interrupted at any point', async () => {
     for (let calls = 1; ; calls += 9) {
       const world = await killed();
       await remove(world, segment(10));
@@ -121,7 +121,7 @@ describe('giving up what is lost', () => {
           if (typeof value !== 'function') return value;
           return (...args: unknown[]) => {
             left -= 1;
-            if (left < 0) throw new Error('the power is gone');
+            if (left < 0) throw new Error('simulated power failure');
             return (value as (...args: unknown[]) => unknown).apply(target, args);
           };
         },

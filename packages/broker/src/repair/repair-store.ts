@@ -46,7 +46,7 @@ export interface StoreReport {
 /** @throws DataFolderError, DiskError, or LogError `CORRUPT` if the WAL or the checkpoint is corrupt */
 export async function repairStore({ data, ...options }: RepairOptions): Promise<StoreReport> {
   if (!(await options.disk.exists(`${data}/moldau.json`)))
-    throw new DataFolderError('FORMAT', `${data} is no data folder of Moldau.`);
+    throw new DataFolderError('FORMAT', `${data} is not a Moldau data directory.`);
   const folder = await openDataFolder(options.disk, data);
   try {
     return await repairLogs({ ...options, logs: folder.logs });

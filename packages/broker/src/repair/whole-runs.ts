@@ -64,7 +64,7 @@ export async function wholeRuns(
     for (let position: number | undefined = 0; position !== undefined && position < end;) {
       const stopped = await scanBatches(file, visit, position, end);
       if (stopped.problem === undefined) break;
-      problem(`${path} is damaged at byte ${stopped.position}: ${failureText(stopped.problem)}`, next);
+      problem(`${path} is corrupt at byte ${stopped.position}: ${failureText(stopped.problem)}`, next);
       position = await findBatch(file, stopped.position + 1, end, next);
     }
     const [first] = runs;

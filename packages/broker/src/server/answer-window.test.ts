@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { AnswerWindow, LEAST_WINDOW_BYTES, QUICK_MS, SLOW_MS } from './answer-window.ts';
 
-test('the window grows with answers that are taken at once, up to its limit, and shrinks with slow ones', () => {
+test('the window grows up to its limit after fast reads and shrinks after slow reads', () => {
   const window = new AnswerWindow(5 * LEAST_WINDOW_BYTES);
   const sizes: number[] = [];
   const take = (part: number, ms: number) => {

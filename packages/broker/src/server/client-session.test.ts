@@ -23,7 +23,7 @@ function sendHalf(client: SimulatedClient, size: number, bytes: number): void {
 const connections = (cluster: SimulatedCluster, count: number): Promise<SimulatedClient[]> =>
   Promise.all(Array.from({ length: count }, () => cluster.connect()));
 
-test('half-sent requests that use up the memory hold up nobody who sends small ones, and go when another needs it', () =>
+test('partial requests that fill the pool do not block small requests, and are evicted when memory is needed', () =>
   simulate(
     { settings: [`queued.max.request.bytes=${3 * MB}`, `socket.request.max.bytes=${3 * MB}`] },
     async (cluster) => {
@@ -39,7 +39,7 @@ test('half-sent requests that use up the memory hold up nobody who sends small o
     },
   ));
 
-test('a request has to be whole after a time, however often a piece of it comes; one who says nothing may stay', () =>
+test('a trickling partial request times out, while an idle connection stays open', () =>
   simulate({}, async (cluster) => {
     const [drips, quiet] = (await connections(cluster, 2)) as [SimulatedClient, SimulatedClient];
     sendHalf(drips, 1000, 1);
@@ -70,7 +70,7 @@ async function withRecords(cluster: SimulatedCluster) {
   });
 }
 
-test('a fetch of everything is answered with as much as the reader may take at a time, and does not wait for more', () =>
+test('a fetch is limited to the response window and does not wait for more data', () =>
   simulate({}, async (cluster) => {
     const request = await withRecords(cluster);
     const answer = await sendFetch(await cluster.connect(), request);
@@ -79,7 +79,7 @@ test('a fetch of everything is answered with as much as the reader may take at a
     assert.deepEqual(sizes.slice(1), [0, 0, 0, 0]);
   }));
 
-test('readers that never read are sent away when others need the memory; a slow one goes on', () =>
+test('non-reading clients are evicted when memory is needed, while a slow reader continues', () =>
   simulate({ settings: [`moldau.memory.max.bytes=${16 * MB}`] }, async (cluster) => {
     const request = await withRecords(cluster);
     const slow = await cluster.connect();
@@ -121,7 +121,7 @@ const longFetch = (topic: string) =>
     ],
   });
 
-test('long fetches that wait for records do not hold up each other', () =>
+test('large fetches that wait for records do not block each other', () =>
   simulate({}, async (cluster) => {
     await createTopic(await cluster.connect(), 'quiet');
     const waiting = await connections(cluster, 12);
@@ -132,7 +132,7 @@ test('long fetches that wait for records do not hold up each other', () =>
     await Promise.all(answers);
   }));
 
-test('a long fetch does not wait for memory that others hold', () =>
+test('a large fetch does not wait for memory held by other connections', () =>
   simulate({ settings: [`moldau.memory.max.bytes=${16 * MB}`] }, async (cluster) => {
     const request = await withRecords(cluster);
     const deaf = await connections(cluster, 20);

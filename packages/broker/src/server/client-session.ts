@@ -153,7 +153,7 @@ export class ClientSession implements ConnectionHandler, Peer {
       this.#userOfCertificate ??= this.#door.tls?.userOf(certificate) ?? ANONYMOUS;
       return this.#userOfCertificate;
     } catch (error) {
-      throw new BadRequest(`its certificate stands for no user: ${(error as Error).message}`, {
+      throw new BadRequest(`cannot map the client certificate to a principal: ${(error as Error).message}`, {
         cause: error,
       });
     }
@@ -280,11 +280,11 @@ export class ClientSession implements ConnectionHandler, Peer {
     this.#closed = true;
     if (error !== undefined && this.#door.tls !== undefined && this.#connection.secured === undefined)
       this.#options.logger.warn(
-        { remote: this.remote, listener: this.#door.name, reason: said(error) },
-        'a client did not get through the handshake of TLS',
+        { event: 'connection.tls_handshake_failed', remote: this.remote, listener: this.#door.name, reason: said(error) },
+        'TLS handshake failed',
       );
     else if (error !== undefined)
-      this.#options.logger.debug({ remote: this.remote, err: error }, 'a connection broke');
+      this.#options.logger.debug({ event: 'connection.error', remote: this.remote, err: error }, 'connection failed');
     this.#muted?.cancel();
     this.#linger?.cancel();
     this.#credentialTimer?.cancel();
@@ -308,7 +308,7 @@ export class ClientSession implements ConnectionHandler, Peer {
     try {
       const user = this.principal;
       const refusal = this.#place.enter(user);
-      if (refusal !== undefined) throw new BadRequest(`its user has too many connections: ${refusal}`);
+      if (refusal !== undefined) throw new BadRequest(`the principal has reached its connection limit: ${refusal}`);
       this.#user = user;
       return true;
     } catch (error) {
@@ -341,7 +341,7 @@ export class ClientSession implements ConnectionHandler, Peer {
 
   #refuse(): void {
     const stranger = { principal: ANONYMOUS, clientHost: this.clientHost };
-    this.#options.audit.refused(stranger, 'log-in', `listener ${this.connection.listener}`);
+    this.#options.audit.authenticationFailed(stranger, `listener ${this.connection.listener}`);
     this.stop();
   }
 
@@ -399,8 +399,8 @@ export class ClientSession implements ConnectionHandler, Peer {
 
   #expel(): void {
     this.#options.logger.warn(
-      { remote: this.remote },
-      'a connection was closed: it held memory that others needed, and its client neither sent on nor read (moldau.memory.max.bytes)',
+      { event: 'connection.evicted', remote: this.remote },
+      'stalled connection closed to free memory (moldau.memory.max.bytes)',
     );
     this.#connection.destroy();
     this.closed(undefined);
@@ -411,13 +411,13 @@ export class ClientSession implements ConnectionHandler, Peer {
     if (this.#closed) return;
     if (error instanceof BadRequest)
       logger.warn(
-        { remote: this.remote, reason: error.message },
-        'a connection was closed: it sent a request that cannot be answered',
+        { event: 'connection.invalid_request', remote: this.remote, reason: error.message },
+        'connection closed after an invalid request',
       );
     else
       logger.error(
-        { remote: this.remote, err: error },
-        'a connection was closed: its request met a defect of the broker',
+        { event: 'connection.internal_error', remote: this.remote, err: error },
+        'connection closed after an internal error',
       );
     this.#connection.destroy();
     this.closed(undefined);

@@ -23,7 +23,7 @@ const refusals = (limits: ConnectionLimits, arrivals: readonly (readonly [string
     return refusal;
   });
 
-test('an address may have a number of its own, larger or smaller', () => {
+test('max.connections.per.ip.overrides raises or lowers the limit for an address', () => {
   const limits = limitsOf('max.connections.per.ip=1', 'max.connections.per.ip.overrides=10.0.0.1:2, ::1:0');
   const addresses = ['10.0.0.1', '10.0.0.1', '10.0.0.1', '::1', 'x', 'x'];
   assert.deepEqual(
@@ -43,7 +43,7 @@ test('an address may have a number of its own, larger or smaller', () => {
   assert.match(brokerSettingsFrom('', ['max.connections.per.ip.overrides=x']).problems[0]!, /address:number/);
 });
 
-test('a listener may have a limit of its own, and that of the brokers is open when all others are full', () => {
+test('a listener can have its own limit, and the inter-broker listener is exempt from max.connections', () => {
   const limits = limitsOf(...LISTENERS, 'max.connections=2', 'listener.name.brokers.max.connections=3');
   const [clients, brokers] = [['a', 'CLIENTS'] as const, ['b', 'BROKERS'] as const];
   assert.deepEqual(refusals(limits, [clients, brokers, clients, brokers, brokers, brokers]), [
@@ -60,7 +60,7 @@ test('a listener may have a limit of its own, and that of the brokers is open wh
   assert.deepEqual(refusals(limits, [brokers]), [undefined]);
 });
 
-test('connections beyond the rate wait, each behind those before it', () => {
+test('connections above the creation rate are delayed in order', () => {
   const limits = limitsOf('max.connection.creation.rate=2');
   const waits = [0, 0, 0, 0, 0].map((nowMs) => limits.delayMs('PLAINTEXT', nowMs));
   assert.deepEqual(waits, [0, 0, 500, 1000, 1500]);

@@ -55,7 +55,7 @@ export class ConnectionLimits {
     if (this.#total >= maxConnections && !this.#isOfBrokers(listener))
       return `max.connections=${maxConnections}`;
     if (this.#total >= this.#files)
-      return `${this.#files}, which the limit on open files (ulimit -n) leaves for connections`;
+      return `${this.#files} connections, derived from the limit on open files (ulimit -n)`;
     const ofListener = this.#limitsOf(listener)?.maxConnections ?? Infinity;
     if ((this.#byListener.get(listener) ?? 0) >= ofListener)
       return `listener.name.${listener.toLowerCase()}.max.connections=${ofListener}`;

@@ -32,7 +32,7 @@ test('ApiVersions advertises exactly what is served', () =>
       assert.ok(maxVersion <= allApis().get(apiKey)!.request.highestVersion);
   }));
 
-test('ApiVersions in an unknown version is answered in version 0 with UNSUPPORTED_VERSION, and the connection goes on', () =>
+test('ApiVersions with an unknown version gets a v0 UNSUPPORTED_VERSION response and the connection stays open', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     const frame = Buffer.alloc(20);
@@ -51,7 +51,7 @@ test('ApiVersions in an unknown version is answered in version 0 with UNSUPPORTE
     );
   }));
 
-test('ApiVersions without a name of the client software is INVALID_REQUEST', () =>
+test('ApiVersions with an invalid client software name returns INVALID_REQUEST', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     const answer = await ask(client, apiVersionsRequest, apiVersionsResponse, {
@@ -74,25 +74,25 @@ for (const [what, bytes] of [
   ['a frame of negative size', Buffer.from([0xff, 0xff, 0xff, 0xff])],
   ['a frame without a header', framed(Buffer.alloc(0))],
   ['an unknown API', framed(Buffer.from([0x7f, 0, 0, 0, 0, 0, 0, 1, 0, 0]))],
-  ['a version that is not offered', framed(Buffer.from([0, 3, 0, 99, 0, 0, 0, 1, 0, 0]))],
-  ['a request cut off within', framed(whole.subarray(4, whole.length - 9))],
+  ['an unsupported version', framed(Buffer.from([0, 3, 0, 99, 0, 0, 0, 1, 0, 0]))],
+  ['a truncated request', framed(whole.subarray(4, whole.length - 9))],
   [
     'an array longer than the request',
     framed(Buffer.from([0, 3, 0, 1, 0, 0, 0, 1, 0, 0, 0x7f, 0xff, 0xff, 0xff])),
   ],
 ] as const) {
-  test(`${what} ends its connection, with a line in the log, and no other`, () =>
+  test(`${what} closes only its own connection and logs a warning`, () =>
     simulate({}, async (cluster) => {
       const [bad, good] = [await cluster.connect(), await cluster.connect()];
       bad.sendBytes(bytes);
       await bad.ended;
       assert.equal((await versions(good)).errorCode, ErrorCode.NONE);
       assert.equal(cluster.logged.length, 1);
-      assert.match(cluster.logged[0]!, /"level":"warn".*a connection was closed/);
+      assert.match(cluster.logged[0]!, /"level":"warn".*connection closed/);
     }));
 }
 
-test('bytes behind a whole request are not looked at, as Kafka does: librdkafka sends some', () =>
+test('ignores trailing bytes after a request, as Kafka does (librdkafka sends them)', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     const frame = whole.subarray(4);
@@ -100,7 +100,7 @@ test('bytes behind a whole request are not looked at, as Kafka does: librdkafka 
     assert.equal(client.over, false);
   }));
 
-test('requests before a malformed one have had their effect', () =>
+test('requests that precede a malformed request take effect', () =>
   simulate({}, async (cluster) => {
     const [bad, good] = [await cluster.connect(), await cluster.connect()];
     await createTopic(good, 'topic');
@@ -115,14 +115,14 @@ test('requests before a malformed one have had their effect', () =>
     );
   }));
 
-test('frames may come byte by byte and many at once', () =>
+test('handles frames that are split or coalesced', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     const answers = Array.from({ length: 20 }, () => versions(client));
     assert.ok((await Promise.all(answers)).every(({ errorCode }) => errorCode === ErrorCode.NONE));
   }));
 
-test('connections above the limits are refused, and taken again when others have gone', () =>
+test('rejects connections above the limits and accepts them again after others close', () =>
   simulate({ settings: ['max.connections=3', 'max.connections.per.ip=2'] }, async (cluster) => {
     const served = async (client: SimulatedClient) =>
       versions(client).then(
@@ -140,7 +140,7 @@ test('connections above the limits are refused, and taken again when others have
     assert.equal(await served(await cluster.connect(0, 'c')), true);
   }));
 
-test('a broker is let in when all places are taken, and the client that has been silent longest goes', () =>
+test('admits a broker at max.connections by closing the least recently active client', () =>
   simulate(
     {
       settings: [
@@ -161,7 +161,7 @@ test('a broker is let in when all places are taken, and the client that has been
     },
   ));
 
-test('an idle connection is closed, one whose request waits is not', () =>
+test('closes an idle connection, but not one with a pending request', () =>
   simulate({ settings: ['connections.max.idle.ms=20000'] }, async (cluster) => {
     const [idle, busy] = [await cluster.connect(), await cluster.connect()];
     await createTopic(busy, 'topic');
@@ -173,7 +173,7 @@ test('an idle connection is closed, one whose request waits is not', () =>
     assert.equal(cluster.running.brokers[0]!.services.waitingFetches.size, 0);
   }));
 
-test('a peer that does not read its answers is not read from any more, and others are served', () =>
+test('stops reading from a client that does not read its responses, and serves others', () =>
   simulate({}, async (cluster) => {
     const [deaf, good] = [await cluster.connect(), await cluster.connect()];
     await createTopic(good, 'topic');
@@ -187,7 +187,7 @@ test('a peer that does not read its answers is not read from any more, and other
     assert.ok(all.every(({ records }) => records!.length > 900_000));
   }));
 
-test('a request is answered in its order behind a fetch that waits', () =>
+test('a response is sent after the response to an earlier delayed fetch', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'topic');
@@ -198,7 +198,7 @@ test('a request is answered in its order behind a fetch that waits', () =>
     assert.deepEqual(order, ['fetch', 'versions']);
   }));
 
-test('a request that cannot be answered gives its bytes back: the next client is served', () =>
+test('an invalid request releases its memory', () =>
   simulate(
     { settings: ['queued.max.request.bytes=1024', 'socket.request.max.bytes=1024'] },
     async (cluster) => {
@@ -212,7 +212,7 @@ test('a request that cannot be answered gives its bytes back: the next client is
     },
   ));
 
-test('requests behind a refused one hold no memory, however often somebody comes back', () =>
+test('requests queued after an invalid request release their memory', () =>
   simulate(
     { settings: ['queued.max.request.bytes=300000', 'socket.request.max.bytes=300000'] },
     async (cluster) => {
@@ -229,7 +229,7 @@ test('requests behind a refused one hold no memory, however often somebody comes
     },
   ));
 
-test('a peer that takes none of its answers is idle, and does not keep its place by that', () =>
+test('a client that reads no responses is closed as idle', () =>
   simulate({ settings: ['connections.max.idle.ms=20000', 'max.connections.per.ip=1'] }, async (cluster) => {
     const deaf = await cluster.connect();
     await createTopic(deaf, 'topic');

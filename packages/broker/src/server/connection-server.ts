@@ -133,8 +133,8 @@ export class ConnectionServer {
     const refusal = this.#limits.refusal(arrival);
     if (refusal !== undefined) {
       this.#options.logger.warn(
-        { remote: connection.remote, limit: refusal },
-        'a connection was refused: too many',
+        { event: 'connection.limit_reached', remote: connection.remote, limit: refusal },
+        'connection rejected, connection limit reached',
       );
       return undefined;
     }
@@ -170,8 +170,8 @@ export class ConnectionServer {
     }
     if (oldest === undefined) return;
     this.#options.logger.warn(
-      { remote: oldest.remote },
-      'a connection was closed: a broker needed its place (max.connections)',
+      { event: 'connection.displaced', remote: oldest.remote },
+      'connection closed to admit an inter-broker connection (max.connections)',
     );
     oldest.end();
   }
@@ -179,8 +179,8 @@ export class ConnectionServer {
   #throttle(connection: Connection, delayMs: number, leave: () => void): ConnectionHandler {
     const { clock, logger } = this.#options;
     logger.debug(
-      { remote: connection.remote, delayMs },
-      'a connection was throttled (connection_creation_rate)',
+      { event: 'connection.throttled', remote: connection.remote, delayMs },
+      'connection throttled (connection_creation_rate)',
     );
     const throttled: ThrottledConnection = new ThrottledConnection(connection, clock, delayMs, () => {
       this.#throttled.delete(throttled);
@@ -198,20 +198,20 @@ export class ConnectionServer {
       const oldest = nowMs - connectionsMaxIdleMs;
       for (const session of this.#sessions) {
         if (session.late(nowMs)) {
-          logger.warn({ remote: session.remote }, 'a connection was closed: nobody has logged in over it');
+          logger.warn({ event: 'connection.authentication_timeout', remote: session.remote }, 'connection closed, authentication timed out');
           session.end();
           continue;
         }
         if (session.overdue(nowMs)) {
           logger.warn(
-            { remote: session.remote },
-            'a connection was closed: the rest of its request did not come',
+            { event: 'connection.request_timeout', remote: session.remote },
+            'connection closed, partial request timed out',
           );
           session.end();
           continue;
         }
         if (connectionsMaxIdleMs < 0 || !session.isIdleSince(oldest)) continue;
-        logger.debug({ remote: session.remote }, 'an idle connection was closed (connections.max.idle.ms)');
+        logger.debug({ event: 'connection.idle', remote: session.remote }, 'idle connection closed (connections.max.idle.ms)');
         session.end();
       }
       this.#watchIdle();

@@ -51,7 +51,7 @@ function metadataFrame(...body: number[]): Buffer {
   return Buffer.from([0, 3, 0, 13, 0, 0, 0, 7, 0, 1, 'c'.charCodeAt(0), 0, ...body]);
 }
 
-test('a request is read, handled and answered under its correlation id', () => {
+test('decodes and handles a request, and responds with its correlation ID', () => {
   const { asked, answer, failure } = dispatched(metadataFrame(0, 1, 0, 0));
   assert.equal(failure, undefined);
   assert.equal(asked?.topics, null);
@@ -60,14 +60,14 @@ test('a request is read, handled and answered under its correlation id', () => {
   assert.equal(answer?.readInt32BE(4), 7);
 });
 
-test('bytes after the message are not looked at, as librdkafka asks for all topics with three too many', () => {
+test('ignores trailing bytes, which librdkafka sends when it requests all topics', () => {
   const { asked, answer, failure } = dispatched(metadataFrame(0, 0, 0, 0, 1, 0, 0));
   assert.equal(failure, undefined);
   assert.equal(asked?.topics, null);
   assert.ok(answer !== undefined);
 });
 
-test('a message that ends too early ends the connection', () => {
+test('a truncated request closes the connection', () => {
   const { asked, answer, failure } = dispatched(metadataFrame(0, 1));
   assert.ok(failure instanceof BadRequest);
   assert.match(failure.message, /^MetadataRequest version 13 is malformed: /);
@@ -75,8 +75,8 @@ test('a message that ends too early ends the connection', () => {
   assert.equal(answer, undefined);
 });
 
-test('an API that is not offered, a version that is not taken, and a frame shorter than its header end the connection', () => {
+test('an unsupported API, an unsupported version or a truncated header closes the connection', () => {
   assert.match(String(dispatched(Buffer.from([0, 99, 0, 0, 0, 0, 0, 1])).failure), /API key 99/);
-  assert.match(String(dispatched(Buffer.from([0, 3, 0, 99, 0, 0, 0, 1])).failure), /came in version 99/);
+  assert.match(String(dispatched(Buffer.from([0, 3, 0, 99, 0, 0, 0, 1])).failure), /unsupported version 99/);
   assert.match(String(dispatched(Buffer.from([0, 3, 0])).failure), /shorter than its header/);
 });

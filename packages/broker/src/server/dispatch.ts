@@ -149,17 +149,17 @@ export class Dispatcher {
   #begin(received: Received, peer: Peer): Handled | Promise<Handled> {
     const { frame } = received;
     if (frame.length < FIXED_HEADER_SIZE)
-      throw new BadRequest(`a request of ${frame.length} bytes is shorter than its header`);
+      throw new BadRequest(`request of ${frame.length} bytes is shorter than its header`);
     const key = frame.readInt16BE(0);
     const version = frame.readInt16BE(2);
     const correlationId = frame.readInt32BE(4);
     const api = this.#apis.get(key);
     if (api === undefined)
-      throw new BadRequest(`the request has API key ${key}, which this broker does not offer`);
+      throw new BadRequest(`unsupported API key ${key}`);
     if (version < api.request.lowestVersion || version > api.request.highestVersion) {
       if (key === ApiKey.ApiVersions) return this.#unknownApiVersions(api, correlationId);
       throw new BadRequest(
-        `${api.request.name} came in version ${version}; this broker takes ${api.request.lowestVersion} to ${api.request.highestVersion}`,
+        `${api.request.name} has unsupported version ${version} (supported: ` + `${api.request.lowestVersion} to ${api.request.highestVersion})`,
       );
     }
     const { quotas, clock } = this.#services;
@@ -185,7 +185,7 @@ export class Dispatcher {
     let gone = false;
     const forget = peer.onClosed(() => (gone = true));
     const read = async (maxElements: number) => {
-      if (gone) throw new BadRequest('its connection has ended before it was read');
+      if (gone) throw new BadRequest('connection closed before the request was decoded');
       const reader = new Reader(frame, 0, frame.length, maxElements);
       const { clientId } = requestHeader.decode(reader, requestHeaderVersion(api.request.apiKey, version));
       const message = await readInSteps(api.request, reader, version, this.#services, peer.connection);

@@ -64,14 +64,14 @@ export function frameLimits(
  */
 export function refusalAtTheDoor(frame: Buffer, login: Login, count: number): string | undefined {
   if (count > MAX_REQUESTS_BEFORE_LOGIN)
-    return `it has sent ${MAX_REQUESTS_BEFORE_LOGIN} requests and has not logged in`;
+    return `the client sent ${MAX_REQUESTS_BEFORE_LOGIN} requests without authenticating`;
   const apiKey = frame.length < API_KEY_SIZE ? -1 : frame.readInt16BE(0);
   if (login.admits(apiKey)) return undefined;
-  if (login.done) return 'its login is over, and it has not logged in anew (connections.max.reauth.ms)';
+  if (login.done) return 'the session expired and the client did not reauthenticate (connections.max.reauth.ms)';
   const name = Object.entries(ApiKey).find(([, key]) => key === apiKey)?.[0];
   return name === undefined
-    ? 'the listener asks for a login, and what it sent is no request of Kafka: it may speak TLS, or another protocol'
-    : `the listener asks for a login, and ${name} came instead`;
+    ? 'the listener requires SASL authentication, but the client did not send a Kafka request (it ' + 'may be using TLS or another protocol)'
+    : `the listener requires SASL authentication, but the client sent ${name}`;
 }
 
 /** Frames a raw SASL token, which has no Kafka response header (SaslHandshake v0). */

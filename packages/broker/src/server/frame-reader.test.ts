@@ -13,7 +13,7 @@ function framed(body: Uint8Array): Buffer {
   return frame;
 }
 
-test('frames come out whole and in order, however the stream is cut, and do not share the chunk', () => {
+test('delivers complete frames in order, in their own buffers, however the stream is split', () => {
   fc.assert(
     fc.property(
       fc.array(fc.uint8Array({ maxLength: 60 }), { maxLength: 10 }),
@@ -39,16 +39,16 @@ test('frames come out whole and in order, however the stream is cut, and do not 
   );
 });
 
-test('a frame larger than what is allowed, or negative, is refused as soon as its length is there', () => {
+test('rejects an oversized or negative frame size as soon as the length arrives', () => {
   for (const length of [101, -1, 0x7fff_ffff]) {
-    const reader = new FrameReader({ maxFrameBytes: 100 }, memory, () => assert.fail('no frame'));
+    const reader = new FrameReader({ maxFrameBytes: 100 }, memory, () => assert.fail('unexpected frame'));
     const bytes = Buffer.alloc(4);
     bytes.writeInt32BE(length);
     assert.throws(() => reader.push(bytes), FrameTooLarge);
   }
 });
 
-test('a large frame grows with what arrives and is handed over in a buffer of its own size', () => {
+test('a large frame grows as data arrives and is delivered in a buffer of its exact size', () => {
   const size = 9 * 1024 * 1024;
   const body = Buffer.alloc(size);
   for (let i = 0; i < size; i += 4096) body.writeUInt32BE(i, i);
@@ -60,7 +60,7 @@ test('a large frame grows with what arrives and is handed over in a buffer of it
   assert.ok(frames[0]?.equals(body));
 });
 
-test('the rest of a large frame may be put where it belongs, and what follows it is not', () => {
+test('the rest of a large frame can be read in place without affecting the next frame', () => {
   fc.assert(
     fc.property(
       fc.array(fc.integer({ min: 0, max: 200_000 }), { minLength: 1, maxLength: 5 }),
@@ -89,7 +89,7 @@ test('the rest of a large frame may be put where it belongs, and what follows it
   );
 });
 
-test('a produce request lies in memory that can be used again; any other does not', () => {
+test('only Produce requests use pooled buffers', () => {
   const pieces: boolean[] = [];
   const reader = new FrameReader({ maxFrameBytes: 10_000 }, memory, (_frame, piece) =>
     pieces.push(piece !== undefined),

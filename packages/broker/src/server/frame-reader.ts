@@ -40,8 +40,8 @@ export class FrameTooLarge extends Error {
   constructor(announced: number, { maxFrameBytes, setting = 'socket.request.max.bytes' }: FrameLimits) {
     super(
       announced < 0
-        ? `a frame of negative size ${announced} was announced`
-        : `a frame of ${announced} bytes was announced, the limit is ${maxFrameBytes} (${setting})`,
+        ? `invalid frame size ${announced}`
+        : `frame size ${announced} exceeds the limit of ${maxFrameBytes} bytes (${setting})`,
     );
     this.announced = announced;
   }

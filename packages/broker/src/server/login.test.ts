@@ -43,7 +43,7 @@ async function makeUser(cluster: SimulatedCluster, name: string, password: strin
   assert.equal(results[0]?.errorCode, 0);
 }
 
-test('users that are made at an open listener log in at another, by their password or a proof of it', () =>
+test('a user created on a plaintext listener authenticates on a SASL listener with PLAIN or SCRAM', () =>
   simulate({ settings: SETTINGS }, async (cluster) => {
     await makeUser(cluster, 'al', 'secret');
     const [plain, scram] = [await atTheDoor(cluster), await atTheDoor(cluster)];
@@ -68,7 +68,7 @@ test('users that are made at an open listener log in at another, by their passwo
     );
   }));
 
-test('a wrong password, or an unknown user, is refused late, with the same words, and the connection ends', () =>
+test('a wrong password and an unknown user get the same delayed error, and the connection closes', () =>
   simulate({ settings: SETTINGS }, async (cluster) => {
     await makeUser(cluster, 'al', 'secret');
     for (const login of ['\0al\0wrong', '\0bo\0secret']) {
@@ -86,7 +86,7 @@ test('a wrong password, or an unknown user, is refused late, with the same words
     assert.deepEqual(cluster.logged, []);
   }));
 
-test('a mechanism that is not offered is answered with those that are, and the connection ends', () =>
+test('an unsupported mechanism returns the enabled mechanisms and closes the connection', () =>
   simulate({ settings: SETTINGS }, async (cluster) => {
     const client = await atTheDoor(cluster);
     const { errorCode, mechanisms } = await handshake(client, 'GSSAPI');
@@ -104,7 +104,7 @@ test('responds to ApiVersions after the handshake with ILLEGAL_SASL_STATE and cl
     await client.ended;
   }));
 
-test('where nobody is asked to log in, who tries is told so', () =>
+test('SASL requests on a non-SASL listener return ILLEGAL_SASL_STATE', () =>
   simulate({ settings: SETTINGS }, async (cluster) => {
     const client = await cluster.connect();
     assert.equal(errorName((await handshake(client, 'PLAIN')).errorCode), 'ILLEGAL_SASL_STATE');
@@ -112,7 +112,7 @@ test('where nobody is asked to log in, who tries is told so', () =>
     assert.equal((await metadata(client)).brokers.length, 1);
   }));
 
-test('clients of before SaslAuthenticate send their messages bare', () =>
+test('SaslHandshake v0 clients authenticate with raw SASL tokens', () =>
   simulate({ settings: SETTINGS }, async (cluster) => {
     await makeUser(cluster, 'al', 'secret');
     const client = await atTheDoor(cluster);
@@ -132,7 +132,7 @@ test('clients of before SaslAuthenticate send their messages bare', () =>
     assert.equal((await metadata(client)).brokers.length, 1);
   }));
 
-test('without a login nothing is served: requests, long frames, silence and endless beginnings end the connection', () =>
+test('closes an unauthenticated connection on a normal request, a large frame, a timeout or too many requests', () =>
   simulate({ settings: SETTINGS }, async (cluster) => {
     const [asks, sendsLong, silent, begins] = [
       await atTheDoor(cluster),
@@ -153,7 +153,7 @@ test('without a login nothing is served: requests, long frames, silence and endl
     assert.equal(cluster.logged.length, 4);
   }));
 
-test('a user has no more connections than he may, and others are not concerned', () =>
+test('moldau.max.connections.per.user limits one user without affecting others', () =>
   simulate({ settings: [...SETTINGS, 'moldau.max.connections.per.user=2'] }, async (cluster) => {
     for (const name of ['al', 'bo']) await makeUser(cluster, name, 'secret');
     const as = async (name: string): Promise<SimulatedClient> => {
@@ -171,7 +171,7 @@ test('a user has no more connections than he may, and others are not concerned',
     assert.match(cluster.logged.join(), /moldau\.max\.connections\.per\.user=2/);
   }));
 
-test('a login that is over has to be made anew before anything else', () =>
+test('an expired session must reauthenticate before any other request', () =>
   simulate({ settings: [...SETTINGS, 'connections.max.reauth.ms=5000'] }, async (cluster) => {
     await makeUser(cluster, 'al', 'secret');
     const client = await atTheDoor(cluster);
@@ -188,7 +188,7 @@ test('a login that is over has to be made anew before anything else', () =>
     await assert.rejects(metadata(client), Disconnected);
   }));
 
-test('who logs in anew on an old connection has as long for it as at first', () =>
+test('reauthentication gets the full authentication timeout on an old connection', () =>
   simulate({ settings: [...SETTINGS, 'connections.max.reauth.ms=3600000'] }, async (cluster) => {
     await makeUser(cluster, 'al', 'secret');
     const client = await atTheDoor(cluster);

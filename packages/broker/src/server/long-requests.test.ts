@@ -23,7 +23,7 @@ function reading(counts: readonly number[]) {
   return { read, leave };
 }
 
-test('of the longest requests one at a time is in memory, of long ones three', async () => {
+test('admits one huge request and three large requests at a time', async () => {
   const { read, leave } = reading([LONG_ELEMENTS + 1, 500_000, 6000, 7000, 8000, 9000]);
   await settled();
   assert.deepEqual(new Set(read), new Set([0, 2, 3, 4]));
@@ -37,7 +37,7 @@ test('of the longest requests one at a time is in memory, of long ones three', a
   assert.ok(read.includes(5));
 });
 
-test('a request that cannot be read leaves its place', async () => {
+test('a request that fails to decode releases its permit', async () => {
   const requests = new LongRequests();
   const broken = () => Promise.reject(new Error('broken'));
   for (let times = 0; times < 5; times++) await assert.rejects(requests.begin({}, 500_000, broken), /broken/);

@@ -35,7 +35,7 @@ function transcript(pause: () => Promise<void> | undefined = () => undefined) {
   };
 }
 
-test('produce requests overlap; answers leave in the order of the requests', () => {
+test('Produce requests overlap, and responses are sent in request order', () => {
   const t = transcript();
   t.receive('p1');
   t.receive('p2');
@@ -46,7 +46,7 @@ test('produce requests overlap; answers leave in the order of the requests', () 
   assert.deepEqual(t.take(), ['send p1p2', 'free 4', 'free 4']);
 });
 
-test('answers of one commit leave in one write, without waiting for the next commit', () => {
+test('responses from one commit are sent in one write without waiting for the next commit', () => {
   const t = transcript();
   for (const name of ['p1', 'p2', 'p3']) t.receive(name);
   t.take();
@@ -55,7 +55,7 @@ test('answers of one commit leave in one write, without waiting for the next com
   assert.deepEqual(t.take(), ['send p1p2', 'free 4', 'free 4']);
 });
 
-test('any other request waits for all before it, and holds up all behind it', () => {
+test('a non-Produce request waits for earlier requests and blocks later ones', () => {
   const t = transcript();
   for (const name of ['p1', 'm2', 'p3']) t.receive(name);
   assert.deepEqual(t.take(), ['start p1']);
@@ -65,7 +65,7 @@ test('any other request waits for all before it, and holds up all behind it', ()
   assert.deepEqual(t.take(), ['send m2', 'free 4', 'start p3']);
 });
 
-test('a request without an answer keeps its place and sends nothing', () => {
+test('a request without a response keeps its position and sends nothing', () => {
   const t = transcript();
   t.receive('p1');
   t.receive('p2');
@@ -74,7 +74,7 @@ test('a request without an answer keeps its place and sends nothing', () => {
   assert.deepEqual(t.take(), ['start p1', 'start p2', 'send p2', 'free 4', 'free 4']);
 });
 
-test('an answer given twice counts once', () => {
+test('a second response to the same request is ignored', () => {
   const t = transcript();
   t.receive('m1');
   t.answer('m1');
@@ -82,7 +82,7 @@ test('an answer given twice counts once', () => {
   assert.deepEqual(t.take(), ['start m1', 'send m1', 'free 4']);
 });
 
-test('held, it starts nothing; closed, it frees what waits and drops late answers', () => {
+test('starts nothing while paused, and drops queued requests and late responses once closed', () => {
   const t = transcript();
   t.pipeline.hold(true);
   t.receive('m1');
@@ -96,7 +96,7 @@ test('held, it starts nothing; closed, it frees what waits and drops late answer
   assert.deepEqual(t.take(), ['sent m1', 'free 4']);
 });
 
-test('of many requests at once the first starts, the others take turns with those of others; produce requests do not', async () => {
+test('in a burst, only the first request and Produce requests start without yielding', async () => {
   const turns: (() => void)[] = [];
   const t = transcript(() => new Promise((resolve) => turns.push(resolve)));
   t.pipeline.begin();
@@ -119,7 +119,7 @@ test('of many requests at once the first starts, the others take turns with thos
   assert.deepEqual(t.take(), ['start m5']);
 });
 
-test('what comes behind the request that has ended the connection is given back at once', () => {
+test('a frame received after close is released immediately', () => {
   const t = transcript();
   t.pipeline.close();
   t.receive('m1');

@@ -47,20 +47,20 @@ class World {
   }
 }
 
-test('the time that a request is worked on counts, the time that it waits does not', () => {
+test('processing time counts towards the quota, and waiting time does not', () => {
   const world = new World();
   assert.equal(world.run(50, 9000, 40), 0);
   assert.equal(world.run(5, 100, 0), 0);
   assert.ok(world.run(20, 0, 0) > 0);
 });
 
-test('encoding an answer counts for the next request', () => {
+test('response encoding time counts towards the next request', () => {
   const world = new World();
   assert.equal(world.run(0, 0, 500), 0);
   assert.equal(world.run(0, 0, 0), 1000);
 });
 
-test('a handler that asks is told once, and its client waits for the longest of all reasons', () => {
+test('throttleForWork applies once, and the longest throttle time wins', () => {
   const world = new World();
   const request = world.request();
   request.startWork();
@@ -72,7 +72,7 @@ test('a handler that asks is told once, and its client waits for the longest of 
   assert.ok(request.throttleMs > 400);
 });
 
-test('a request without an answer does not count', () => {
+test('a request without a response is exempt', () => {
   const world = new World();
   const request = world.request();
   request.startWork();
@@ -82,7 +82,7 @@ test('a request without an answer does not count', () => {
   assert.equal(world.run(50, 0, 0), 0);
 });
 
-test('without quotas nothing is measured', () => {
+test('nothing is measured without quotas', () => {
   const world = new World();
   const request = world.request(false);
   request.startWork();

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import test from 'node:test';
+import { test } from 'node:test';
 import type { Connection } from '@moldau/runtime';
 import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
 import { ConnectionAccounts } from './connection-accounts.ts';
 import { UnsentAnswers } from './unsent-answers.ts';
 
-test('who waits for room when his connection ends gets none: nothing is read for an answer that cannot leave', async () => {
+test('a pending reservation resolves to 0 when the connection closes', async () => {
   const clock = new SimulatedClock();
   const accounts = new ConnectionAccounts(clock, { requests: 1, answers: 1 });
   const connection = { unsent: 0 } as Connection;

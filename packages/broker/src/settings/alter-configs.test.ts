@@ -343,7 +343,7 @@ describe('IncrementalAlterConfigs', () => {
     });
   }
 
-  it('appends to and takes from what is set, or from the default', () => {
+  it('applies APPEND and SUBTRACT to the current value, or to the default', () => {
     const steps: readonly [Operation, string, string | undefined][] = [
       ['APPEND', 'compact', 'delete,compact'],
       ['APPEND', 'delete,compact', 'delete,compact'],
@@ -358,7 +358,7 @@ describe('IncrementalAlterConfigs', () => {
     }
   });
 
-  it('refuses a resource or a key that comes twice', () => {
+  it('rejects a duplicate resource or key', () => {
     const twice = {
       resourceType: ConfigResourceType.TOPIC,
       resourceName: 't',
@@ -392,20 +392,20 @@ describe('AlterConfigs', () => {
       { settings, brokerId: 0, mode: 'replace', validateOnly },
     );
 
-  it('replaces all that is set', () => {
+  it('replaces all existing configs', () => {
     assert.deepEqual(
       applyChanges(start, replace(false).changes).topicConfigs.get('t'),
       new Map([['retention.ms', '1']]),
     );
   });
 
-  it('changes nothing when it only validates', () => {
+  it('changes nothing with validateOnly', () => {
     assert.deepEqual(replace(true).changes, []);
     assert.equal(replace(true).answer[0]?.errorCode, ErrorCode.NONE);
   });
 });
 
-it('refuses a change of more settings than a resource can have, whatever they are', () => {
+it('rejects a request that names more than 1000 configs of one resource', () => {
   const changed = (count: number): Pick<AlteredOutcome, 'errorCode' | 'errorMessage'> => {
     const configs = Array.from({ length: count }, (_, index) => ({
       name: `unknown.${index}`,
@@ -420,11 +420,11 @@ it('refuses a change of more settings than a resource can have, whatever they ar
   assert.equal(changed(1000).errorCode, ErrorCode.NONE);
   assert.deepEqual(changed(1001), {
     errorCode: ErrorCode.INVALID_REQUEST,
-    errorMessage: 'A change can name 1000 settings of a resource, not 1001.',
+    errorMessage: 'A request can name at most 1000 configs of a resource, but this one names 1001.',
   });
 });
 
-describe('settings of what need not exist have an end', () => {
+describe('limits the total size of group and client metrics configs', () => {
   const cases: readonly [Kind, string, string, number][] = [
     ['GROUP', 'share.isolation.level', 'read_committed', 100_000],
     ['CLIENT_METRICS', 'interval.ms', '1000', 1_000],

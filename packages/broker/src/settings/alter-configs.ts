@@ -227,7 +227,7 @@ function validate(
   if (next.size > MAX_CONFIGS_PER_RESOURCE) {
     return refusal(
       ErrorCode.INVALID_CONFIG,
-      `A resource can have ${MAX_CONFIGS_PER_RESOURCE} settings, not ${next.size}.`,
+      `A resource can have at most ${MAX_CONFIGS_PER_RESOURCE} configs, but this one would have ${next.size}.`,
     );
   }
   const layers = brokerLayers(image, settings, brokerId);

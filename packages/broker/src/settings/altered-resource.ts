@@ -26,7 +26,7 @@ export const MAX_CONFIGS_PER_RESOURCE = 1_000;
 export function malformedChange(configs: AlteredResource['configs']): string | undefined {
   // Check the count first, because validation blocks the event loop.
   if (configs.length > MAX_CONFIGS_PER_RESOURCE) {
-    return `A change can name ${MAX_CONFIGS_PER_RESOURCE} settings of a resource, not ${configs.length}.`;
+    return `A request can name at most ${MAX_CONFIGS_PER_RESOURCE} configs of a resource, but this one ` + `names ${configs.length}.`;
   }
   if (new Set(configs.map(({ name }) => name)).size < configs.length) {
     return 'Error due to duplicate config keys';

@@ -10,8 +10,8 @@ const SUPPORTED =
 const SET = 0;
 const DELETE = 1;
 
-describe('the logger of a broker', () => {
-  it('is described by its level', () => {
+describe('the BROKER_LOGGER resource', () => {
+  it('describes the root logger\'s level', () => {
     const described = describeBrokerLogger('0', 0, 'warn');
     assert.ok(!('errorCode' in described));
     assert.deepEqual(
@@ -25,13 +25,13 @@ describe('the logger of a broker', () => {
     ['x', 'Broker id must be an integer, but it is: x'],
     ['1', 'Unexpected broker id, expected 0 but received 1'],
   ] as const)
-    it(`is not that of '${name}'`, () =>
+    it(`rejects the resource name '${name}'`, () =>
       assert.deepEqual(describeBrokerLogger(name, 0, 'info'), {
         errorCode: ErrorCode.INVALID_REQUEST,
         errorMessage: problem,
       }));
 
-  it('gets another level', () => {
+  it('changes the root logger\'s level', () => {
     const configs = [{ name: 'root', value: 'DEBUG', configOperation: SET }];
     assert.deepEqual(alterBrokerLogger({ resourceType: 8, resourceName: '0', configs }, 0), {
       level: 'debug',
@@ -73,7 +73,7 @@ describe('the logger of a broker', () => {
     ['', 'root', 'WARN', SET, 'INVALID_REQUEST', 'Node id must be an integer, but it is: '],
   ];
   for (const [resourceName, name, value, configOperation, code, message] of refusals)
-    it(`of '${resourceName}': operation ${configOperation} ${name}=${value} -> ${code}`, () => {
+    it(`broker '${resourceName}': operation ${configOperation} ${name}=${value} -> ${code}`, () => {
       const altered = { resourceType: 8, resourceName, configs: [{ name, value, configOperation }] };
       assert.deepEqual(alterBrokerLogger(altered, 0), { errorCode: ErrorCode[code], errorMessage: message });
     });

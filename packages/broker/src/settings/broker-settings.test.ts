@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { brokerSettingsFrom, withDynamicConfigs } from './broker-settings.ts';
 
-describe('the settings of a broker', () => {
-  it('are all defaults when nothing is set', () => {
+describe('the broker config', () => {
+  it('uses the defaults when nothing is set', () => {
     const { settings, problems, warnings } = brokerSettingsFrom('', []);
     assert.deepEqual([problems, warnings], [[], []]);
     assert.deepEqual(
@@ -26,7 +26,7 @@ describe('the settings of a broker', () => {
     assert.equal(settings.peerListener, settings.listeners[0]);
   });
 
-  it('come from the file, and from --set over it', () => {
+  it('reads the file, and lets --set override it', () => {
     const { settings } = brokerSettingsFrom('num.partitions=3\nnode.id=5\nlog.dirs=/d', [
       'num.partitions=7',
       'broker.rack=a=b',
@@ -38,36 +38,36 @@ describe('the settings of a broker', () => {
     assert.equal(settings.given.get('num.partitions'), '7');
   });
 
-  it('list every problem at once', () => {
+  it('reports all errors together', () => {
     const { problems } = brokerSettingsFrom(
       'num.partitions=0\nlog.segment.bytes=1\nnum.io.threads=x\nlog.retention.ms=0\nbad=\\u1\nlog.dirs=a,b',
       ['oops', 'listeners=ODD://:9092'],
     );
     assert.deepEqual(problems, [
-      'The settings file, line 5: "\\u1" is not a unicode escape (a backslash, u and four hexadecimal digits).',
-      '--set oops: it has the form key=value.',
+      'Invalid config file, line 5: "\\u1" is not a unicode escape (a backslash, u and four ' + 'hexadecimal digits).',
+      '--set oops: expected the form key=value.',
       'Invalid value 0 for configuration num.partitions: Value must be at least 1',
       'Invalid value 1 for configuration log.segment.bytes: Value must be at least 1048576',
       'Invalid value x for configuration num.io.threads: Not a number of type INT',
       'log.retention.ms must be unlimited (-1) or, equal or greater than 1',
       'listener.security.protocol.map: No security protocol defined for listener ODD',
-      'log.dirs names 2 folders; this broker keeps its data in one.',
+      'log.dirs lists 2 directories, but only one is supported.',
     ]);
   });
 
-  it('warn once about each setting that is unknown or has no effect', () => {
+  it('warns once about each unknown or ignored config', () => {
     const { warnings, problems } = brokerSettingsFrom(
       'num.io.threads=8\nnum.io.threads=9\nfoo=1\nnum.partitions=2',
       [],
     );
     assert.deepEqual(problems, []);
     assert.deepEqual(warnings, [
-      'The setting num.io.threads is accepted, but this broker does not act on it.',
-      'The setting foo is not known and has no effect.',
+      'The config num.io.threads is accepted for compatibility with Kafka, but has no effect.',
+      'The config foo is unknown and has no effect.',
     ]);
   });
 
-  it('take the listener for clients out of those of a combined Kafka node', () => {
+  it('ignores the controller listener of a combined-mode Kafka node', () => {
     const { settings, problems } = brokerSettingsFrom(
       'listeners=CLIENT://:9092,CONTROLLER://:9093\ncontroller.listener.names=CONTROLLER\nlistener.security.protocol.map=CLIENT:PLAINTEXT,CONTROLLER:PLAINTEXT\nadvertised.listeners=CLIENT://[::1]:19092',
       [],
@@ -79,14 +79,14 @@ describe('the settings of a broker', () => {
     );
   });
 
-  it('take broker.id for node.id, unless they differ', () => {
+  it('accepts broker.id for node.id, and rejects conflicting values', () => {
     assert.equal(brokerSettingsFrom('broker.id=4', []).settings.nodeId, 4);
     assert.deepEqual(brokerSettingsFrom('broker.id=4\nnode.id=5', []).problems, [
       'broker.id and node.id must be the same.',
     ]);
   });
 
-  it('change with what clients set for all brokers and for one, but only where it may be changed', () => {
+  it('applies cluster-wide and per-broker dynamic configs, but not to read-only configs', () => {
     const { settings } = brokerSettingsFrom('max.connections=10', []);
     const dynamic = withDynamicConfigs(
       settings,

@@ -150,12 +150,12 @@ export function brokerSettingsFrom(
   environment: Environment = {},
 ): SettingsOutcome {
   const properties = parseProperties(file);
-  const problems = properties.problems.map((problem) => `The settings file, ${problem}.`);
+  const problems = properties.problems.map((problem) => `Invalid config file, ${problem}.`);
   const given = new Map(properties.entries.map(({ key, value }) => [key, value]));
   for (const set of sets) {
     const equals = set.indexOf('=');
     if (equals <= 0) {
-      problems.push(`--set ${set}: it has the form key=value.`);
+      problems.push(`--set ${set}: expected the form key=value.`);
     } else {
       given.set(set.slice(0, equals).trim(), set.slice(equals + 1));
     }
@@ -180,7 +180,7 @@ export function brokerSettingsOf(
     const definition = definitionOf(name);
     if (definition === undefined) {
       if (isProviderConfig(name)) continue;
-      warnings.push(`The setting ${name} is not known and has no effect.`);
+      warnings.push(`The config ${name} is unknown and has no effect.`);
       continue;
     }
     const parsed = parseSetting(definition, text);
@@ -190,7 +190,7 @@ export function brokerSettingsOf(
     }
     values.set(name, parsed.value);
     if (!definition.honoured) {
-      warnings.push(`The setting ${name} is accepted, but this broker does not act on it.`);
+      warnings.push(`The config ${name} is accepted for compatibility with Kafka, but has no effect.`);
     }
   }
   return {
@@ -334,7 +334,7 @@ function authorization(values: SettingValues) {
   const name = values.text('authorizer.class.name') ?? '';
   values.require(
     name === '' || AUTHORIZERS.includes(name),
-    `authorizer.class.name ${name}: this broker has the rules of ${AUTHORIZERS[0]}; name that, or leave it empty for no access control.`,
+    `authorizer.class.name ${name} is not supported. Set it to ${AUTHORIZERS[0]}, or leave it ` + 'empty to disable authorization.',
   );
   const superUsers = (values.text('super.users') ?? '')
     .split(';')
@@ -380,7 +380,7 @@ function place(
   const folders = values.list(values.isSet('log.dirs') ? 'log.dirs' : 'log.dir');
   values.require(
     folders.length === 1,
-    `log.dirs names ${folders.length} folders; this broker keeps its data in one.`,
+    `log.dirs lists ${folders.length} directories, but only one is supported.`,
   );
   const byOldName = values.isSet('broker.id') && !values.isSet('node.id');
   return {

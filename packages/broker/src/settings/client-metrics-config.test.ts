@@ -14,7 +14,7 @@ const subscribed = (image: MetadataImage, name: string): MetadataImage =>
     configs: { metrics: '*', match: 'client_id=.*a.{20}' },
   });
 
-test('a new subscription compiles the patterns of no other', () => {
+test('adding a subscription does not recompile the others', () => {
   let image = subscribed(emptyImage(), 'first');
   const subscriptions = new ClientMetricsSubscriptions(() => image);
   const [first] = subscriptions.current;
@@ -22,7 +22,7 @@ test('a new subscription compiles the patterns of no other', () => {
   assert.equal(subscriptions.current[0], first);
 });
 
-test('a pattern keeps nothing of the names that it has seen, and does not look at endless ones', (t) => {
+test('a pattern caches no state from matched names, and does not match names over 512 characters', (t) => {
   const compile = t.mock.method(RE2JS, 'compile');
   const { current } = new ClientMetricsSubscriptions(() => subscribed(emptyImage(), 'first'));
   const asked = (id: string) => clientTask({ client_id: id } as ClientIdentity, current, 1000).metrics;

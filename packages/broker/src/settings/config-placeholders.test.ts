@@ -29,7 +29,7 @@ ${JAAS}=${MODULE} \\
   user_admin="\${env:ADMIN_PASSWORD}";
 `;
 
-test('the password is the value of the variable, and JAAS quoting follows Java', () => {
+test('resolves a JAAS password from the environment, and follows Java\'s quoting rules', () => {
   const { settings, problems, warnings } = brokerSettingsFrom(SERVER_PROPERTIES, [], {
     ADMIN_PASSWORD: 'real-one',
   });
@@ -42,7 +42,7 @@ test('the password is the value of the variable, and JAAS quoting follows Java',
   });
 });
 
-test('a placeholder that is unresolved or resolves to an invalid value is a problem that reveals no value', () => {
+test('reports an unresolved or invalid placeholder without revealing its value', () => {
   const problemsOf = (...sets: string[]) =>
     brokerSettingsFrom('', sets, { SECRET: 'planted' }).problems.join('\n');
   assert.match(brokerSettingsFrom(SERVER_PROPERTIES, []).problems.join(), /ADMIN_PASSWORD is not set/);

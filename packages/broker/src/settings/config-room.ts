@@ -40,23 +40,23 @@ const ofSubscriptions = (what: string, most: number, of: Limit['of']): Limit => 
 const LIMITS: readonly Limit[] = [
   {
     resource: 'group',
-    what: 'groups with settings of their own',
+    what: 'groups with config overrides',
     most: 100_000,
     of: exists,
     used: (image) => image.groupConfigs.size,
   },
-  ofSubscriptions('subscriptions to client metrics', 1_000, exists),
+  ofSubscriptions('client metrics subscriptions', 1_000, exists),
   ofSubscriptions(
-    'names of metrics in all subscriptions',
+    'metric names in all subscriptions',
     1_000,
     (configs) => listOf(configs, 'metrics').length,
   ),
   ofSubscriptions(
-    'characters of metrics in all subscriptions',
+    'characters of metric names in all subscriptions',
     100_000,
     (configs) => configs.get('metrics')?.length ?? 0,
   ),
-  ofSubscriptions('steps of patterns in all subscriptions', 5_000, (configs) =>
+  ofSubscriptions('units of pattern cost in all subscriptions', 5_000, (configs) =>
     listOf(configs, 'match').reduce((sum, pattern) => sum + patternSteps(pattern), 0),
   ),
 ];
@@ -83,7 +83,7 @@ export class ConfigRoom {
       if (used + more > limit.most)
         return refusal(
           ErrorCode.POLICY_VIOLATION,
-          `There would be ${used + more} ${limit.what}, and there may be ${limit.most}.`,
+          `The change would result in ${used + more} ${limit.what}, but the limit is ${limit.most}.`,
         );
       taken.push([limit, used + more]);
     }

@@ -93,7 +93,7 @@ function one(
 }
 
 describe('DescribeConfigs', () => {
-  it('tells of a topic what Kafka tells', () => {
+  it('describes a topic as Kafka does', () => {
     const { configs } = told('TOPIC', 't');
     const seen = configs
       .filter(({ name }) => name !== 'max.message.bytes')
@@ -110,7 +110,7 @@ describe('DescribeConfigs', () => {
     assert.deepEqual(seen, expected);
   });
 
-  it('shows a value that all brokers were given, with what it hides', () => {
+  it('reports a cluster-wide default, with the values that it overrides as synonyms', () => {
     const { value, configSource, synonyms } = one('TOPIC', 't', 'max.message.bytes', 'message.max.bytes=7');
     assert.deepEqual([value, configSource], ['5', ConfigSource.DYNAMIC_DEFAULT_BROKER_CONFIG]);
     assert.deepEqual(
@@ -123,7 +123,7 @@ describe('DescribeConfigs', () => {
     );
   });
 
-  it('shows hours that were set at the start in ms, and where they come from', () => {
+  it('converts a static value in hours to ms, and reports its source', () => {
     const { value, configSource, synonyms } = one('TOPIC', 't', 'segment.ms', 'log.roll.hours=2');
     assert.deepEqual(
       [value, configSource, synonyms],
@@ -131,7 +131,7 @@ describe('DescribeConfigs', () => {
     );
   });
 
-  it('never shows a password, nor a setting it does not know', () => {
+  it('hides passwords and the values of unknown configs', () => {
     for (const name of ['ssl.key.password', 'my.secret']) {
       const { value, isSensitive, synonyms } = one('BROKER', '0', name, `${name}=geheim`);
       assert.deepEqual(
@@ -142,7 +142,7 @@ describe('DescribeConfigs', () => {
     }
   });
 
-  it('describes every setting of the broker that was asked, its own id among them', () => {
+  it('describes every config of the receiving broker, including its id', () => {
     const { configs } = told('BROKER', '0');
     assert.equal(
       configs.length,
@@ -155,14 +155,14 @@ describe('DescribeConfigs', () => {
     );
   });
 
-  it('describes of all brokers only what was set for all', () => {
+  it('describes only the dynamic defaults for the default broker resource', () => {
     assert.deepEqual(
       told('BROKER', '').configs.map(({ name, value, synonyms }) => [name, value, synonyms.length]),
       [['message.max.bytes', '5', 1]],
     );
   });
 
-  it('describes a group that nobody has set anything for', () => {
+  it('falls back to the broker config for a group without overrides', () => {
     const { value, configSource } = one(
       'GROUP',
       'g',
@@ -172,7 +172,7 @@ describe('DescribeConfigs', () => {
     assert.deepEqual([value, configSource], ['50000', ConfigSource.STATIC_BROKER_CONFIG]);
   });
 
-  it('says in words what each setting does, or that it does nothing here', () => {
+  it('documents every config, and says which have no effect', () => {
     for (const [kind, name] of [
       ['BROKER', '0'],
       ['TOPIC', 't'],
@@ -187,10 +187,10 @@ describe('DescribeConfigs', () => {
     }
     const { documentation } = one('BROKER', '0', 'zookeeper.nothing', 'zookeeper.nothing=1');
     assert.equal(documentation, '');
-    assert.match(one('BROKER', '0', 'ssl.protocol').documentation, /without effect on this broker/);
+    assert.match(one('BROKER', '0', 'ssl.protocol').documentation, /but it has no effect/);
   });
 
-  it('describes the metrics of clients with what was set, and nothing but that as a synonym', () => {
+  it('describes a client metrics subscription, with only its own value as a synonym', () => {
     const { configs } = told('CLIENT_METRICS', 'm');
     assert.deepEqual(
       configs.map(({ name, value, configSource, synonyms }) => [name, value, configSource, synonyms]),
@@ -219,7 +219,7 @@ describe('DescribeConfigs', () => {
       ['UNKNOWN', 'x', 'INVALID_REQUEST', 'Unsupported resource type: 0'],
     ];
   for (const [kind, name, code, message] of refused) {
-    it(`refuses ${kind} '${name}'`, () => {
+    it(`rejects ${kind} '${name}'`, () => {
       const { errorCode, errorMessage, configs } = told(kind, name);
       assert.deepEqual([errorCode, errorMessage, configs], [ErrorCode[code], message, []]);
     });

@@ -35,7 +35,7 @@ const TYPE_CODES: Readonly<Record<SettingType, number>> = {
 const UNKNOWN_TYPE = 0;
 
 /** Appended to the documentation of configs that are accepted but ignored. */
-const WITHOUT_EFFECT = 'Kept, checked and shown; without effect on this broker.';
+const WITHOUT_EFFECT = 'Moldau validates, stores and describes this config, but it has no effect.';
 
 export interface DescribedSynonym {
   readonly name: string;

@@ -4,7 +4,7 @@ import { applyChange, emptyImage } from '../image/apply-change.ts';
 import { brokerSettingsFrom } from './broker-settings.ts';
 import { EffectiveSettings } from './effective-settings.ts';
 
-test('what clients change acts at once: for all brokers, and over that for one', () => {
+test('applies dynamic configs immediately, and prefers per-broker values to cluster-wide ones', () => {
   const metadata = { image: emptyImage() };
   const { settings } = brokerSettingsFrom('', ['max.connections=5']);
   const effective = new EffectiveSettings(settings, () => metadata.image, 1);
@@ -27,7 +27,7 @@ test('what clients change acts at once: for all brokers, and over that for one',
   assert.equal(effective.current.maxConnections, 6);
 });
 
-test('so does what is changed for one listener', () => {
+test('applies listener-prefixed dynamic configs', () => {
   const { settings } = brokerSettingsFrom('', ['listeners=SSL://:1', 'ssl.keystore.location=/old']);
   const image = applyChange(emptyImage(), {
     kind: 'configs-changed',

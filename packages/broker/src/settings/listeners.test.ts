@@ -4,7 +4,7 @@ import { brokerSettingsFrom } from './broker-settings.ts';
 
 const problemsOf = (...sets: string[]): readonly string[] => brokerSettingsFrom('', sets).problems;
 
-test('a broker has several listeners, each with its own way in', () => {
+test('parses several listeners with different security protocols', () => {
   const { settings, problems, warnings } = brokerSettingsFrom(
     `listeners=INSIDE://:9092,CLIENTS://0.0.0.0:9094
 advertised.listeners=CLIENTS://kafka.example:443
@@ -47,7 +47,7 @@ connections.max.reauth.ms=7000`,
   });
 });
 
-test('what does not fit together is said', () => {
+test('reports inconsistent listener configs', () => {
   assert.deepEqual(problemsOf('listeners=A://:1,A://x:1'), [
     'listeners: Each listener must have a different name',
     'listeners: Each listener must have a different port',
@@ -56,13 +56,13 @@ test('what does not fit together is said', () => {
   ]);
   assert.match(
     problemsOf('listeners=SASL_PLAINTEXT://:1')[0]!,
-    /^sasl\.enabled\.mechanisms .* GSSAPI: this broker has PLAIN/,
+    /^sasl\.enabled\.mechanisms .* GSSAPI\. The supported mechanisms are PLAIN/,
   );
   assert.match(problemsOf('advertised.listeners=PLAINTEXT://:1')[0]!, /must name a host/);
   assert.match(problemsOf('listeners=PLAINTEXT://:1', 'inter.broker.listener.name=B')[0]!, /no listener B/);
 });
 
-test('a login configuration that cannot be read is refused without a word of what it says', () => {
+test('rejects a malformed JAAS config without quoting it', () => {
   const problems = problemsOf(
     'listeners=SASL_PLAINTEXT://:1',
     'sasl.enabled.mechanisms=PLAIN',

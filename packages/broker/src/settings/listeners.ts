@@ -134,7 +134,7 @@ function protocolOf(name: string, values: SettingValues): SecurityProtocol {
   values.require(
     known !== undefined,
     mapped.has(name)
-      ? `listener.security.protocol.map: ${protocol} is no security protocol; there are ${PROTOCOLS.join(', ')}.`
+      ? `listener.security.protocol.map: ${protocol} is not a security protocol. Use one of ` + `${PROTOCOLS.join(', ')}.`
       : `listener.security.protocol.map: No security protocol defined for listener ${name}`,
   );
   return known ?? 'PLAINTEXT';

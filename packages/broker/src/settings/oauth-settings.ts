@@ -21,7 +21,7 @@ export function oauthSettings(listener: string, general: SettingValues): OauthSe
   const keysUrl = values.text('sasl.oauthbearer.jwks.endpoint.url') ?? '';
   values.require(
     PLACE.test(keysUrl),
-    `sasl.oauthbearer.jwks.endpoint.url of the listener ${listener}: OAUTHBEARER needs the address of the keys that sign tokens, as https://... or file://...`,
+    `sasl.oauthbearer.jwks.endpoint.url of the listener ${listener}: OAUTHBEARER requires the URL ` + 'of the JWKS, as https://... or file://...',
   );
   const expectedIssuer = values.text('sasl.oauthbearer.expected.issuer') || undefined;
   const expectedAudience = values.list('sasl.oauthbearer.expected.audience');

@@ -22,19 +22,19 @@ const configOf = (topic: string): TopicConfig => {
   return topicConfigOf(image, brokerSettingsFrom('', []).settings, topic);
 };
 
-describe("the settings of the broker's own topics", () => {
+describe('the configs of internal topics', () => {
   for (const topic of ['__consumer_offsets', '__transaction_state'])
-    it(`never make ${topic} lose what lives in it, or too small for it`, () => {
+    it(`keep ${topic} compacted and its batch limit usable, despite overrides`, () => {
       const { log, maxMessageBytes } = configOf(topic);
       assert.deepEqual([log.deletes, log.compacts, maxMessageBytes], [false, true, 1_048_588]);
     });
 
-  it('never compact __share_group_state, where records build upon each other', () => {
+  it('never compact __share_group_state, whose records depend on earlier ones', () => {
     const { log } = configOf('__share_group_state');
     assert.deepEqual([log.deletes, log.compacts], [false, false]);
   });
 
-  it('hold for other topics as they are set, and larger batches may be allowed', () => {
+  it('do not restrict other topics, and allow a larger batch limit', () => {
     const { log, maxMessageBytes } = configOf('t');
     assert.deepEqual([log.deletes, log.compacts, maxMessageBytes], [true, false, 1]);
     const image = applyChanges(emptyImage(), [

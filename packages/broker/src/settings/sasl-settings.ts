@@ -28,7 +28,7 @@ export function saslSettings(listener: string, values: SettingValues): SaslSetti
   const known = SASL_MECHANISMS.filter((mechanism) => names.includes(mechanism));
   values.require(
     known.length === names.length && known.length > 0,
-    `sasl.enabled.mechanisms of the listener ${listener} is ${names.join(',') || 'empty'}: this broker has ${SASL_MECHANISMS.join(', ')}.`,
+    `sasl.enabled.mechanisms of the listener ${listener} is ${names.join(',') || 'empty'}. The ` + `supported mechanisms are ${SASL_MECHANISMS.join(', ')}.`,
   );
   return {
     mechanisms: known.map((name) => ({

@@ -10,7 +10,7 @@ const definition = (name: string): SettingDefinition =>
   (TOPIC_SETTINGS.get(name) ?? BROKER_SETTINGS.get(name) ?? GROUP_SETTINGS.get(name)) as SettingDefinition;
 const all = [...BROKER_SETTINGS.values(), ...TOPIC_SETTINGS.values(), ...GROUP_SETTINGS.values()];
 
-describe('the value of a setting', () => {
+describe('parsing a config value', () => {
   const accepted: readonly [string, string, unknown, string][] = [
     ['retention.ms', ' 12 ', 12, '12'],
     ['retention.ms', '+007', 7, '7'],
@@ -110,11 +110,11 @@ describe('the value of a setting', () => {
     ],
   ];
   for (const [name, text, problem] of refused) {
-    it(`${name}=${text} is refused`, () =>
+    it(`rejects ${name}=${text}`, () =>
       assert.deepEqual(parseSetting(definition(name), text), { problem }));
   }
 
-  it('is that of the default, for every setting that has one', () => {
+  it('round-trips the default of every config', () => {
     for (const setting of all.filter((each) => each.default !== null)) {
       const parsed = parseSetting(setting, setting.default as string);
       assert.ok('text' in parsed, JSON.stringify(parsed));
@@ -122,7 +122,7 @@ describe('the value of a setting', () => {
     }
   });
 
-  it('is a value or a problem for any text, and the shown text means the same', () => {
+  it('returns a value or an error for any text, and the formatted text parses to the same value', () => {
     fc.assert(
       fc.property(
         fc.constantFrom(...all),
@@ -138,8 +138,8 @@ describe('the value of a setting', () => {
   });
 });
 
-describe('the definitions', () => {
-  it('are all there', () => {
+describe('the config definitions', () => {
+  it('cover all of Kafka\'s configs', () => {
     const isKafkas = ({ name }: SettingDefinition): boolean => !name.startsWith('moldau.');
     assert.equal([...TOPIC_SETTINGS.values()].filter(isKafkas).length, 38);
     assert.equal([...GROUP_SETTINGS.values()].filter(isKafkas).length, 27);
@@ -147,7 +147,7 @@ describe('the definitions', () => {
     assert.equal([...BROKER_SETTINGS.values()].filter(isKafkas).length, 379 + 2);
   });
 
-  it('say what each setting does that the broker acts on', () => {
+  it('document every supported config', () => {
     for (const setting of [...BROKER_SETTINGS.values(), ...TOPIC_SETTINGS.values()].filter(
       ({ honoured }) => honoured,
     )) {

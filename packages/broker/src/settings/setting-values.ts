@@ -102,7 +102,7 @@ export class SettingValues {
 
   #value(name: string): SettingValue | null {
     const definition = BROKER_SETTINGS.get(name);
-    if (definition === undefined) throw new TypeError(`there is no setting ${name}`);
+    if (definition === undefined) throw new TypeError(`unknown config ${name}`);
     const set = this.#set(name);
     if (set !== undefined || definition.default === null) return set ?? null;
     const parsed = parseSetting(definition, definition.default);

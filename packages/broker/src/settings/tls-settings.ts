@@ -59,11 +59,11 @@ export function tlsSettings(listener: string, asksForLogin: boolean, general: Se
   const protocols = listed.filter((protocol) => !OBSOLETE_PROTOCOLS.includes(protocol));
   values.require(
     keys.location !== undefined || (keys.key !== undefined && keys.chain !== undefined),
-    `The listener ${listener} speaks TLS and has no certificate: set ssl.keystore.type=PEM and ssl.keystore.location to a file with its key and certificates.`,
+    `The listener ${listener} uses TLS but has no certificate. Set ssl.keystore.type=PEM, and set ` + 'ssl.keystore.location to a file with its key and certificates.',
   );
   values.require(
     protocols.length > 0 && protocols.every((protocol) => PROTOCOLS.includes(protocol)),
-    `ssl.enabled.protocols of the listener ${listener} is ${listed.join(',') || 'empty'}: this broker has ${PROTOCOLS.join(', ')}.`,
+    `ssl.enabled.protocols of the listener ${listener} is ${listed.join(',') || 'empty'}. The ` + `supported protocols are ${PROTOCOLS.join(', ')}.`,
   );
   const clientAuth =
     asksForLogin && !values.isSetForListener('ssl.client.auth') ? 'none' : text('ssl.client.auth');

@@ -19,8 +19,8 @@ const set = (
   configs: Record<string, string>,
 ): MetadataChange => ({ kind: 'configs-changed', resource, name, configs });
 
-describe('the settings of a topic', () => {
-  it('come from the topic, one broker, all brokers, the start, the default: in that order', () => {
+describe('the topic config', () => {
+  it('prefers topic, per-broker, cluster-wide, static and default values, in that order', () => {
     const { settings } = brokerSettingsFrom('log.retention.hours=1', []);
     const steps: readonly [MetadataChange | undefined, number][] = [
       [undefined, 3_600_000],
@@ -36,7 +36,7 @@ describe('the settings of a topic', () => {
     }
   });
 
-  it('are worked out once for all topics that have set the same', () => {
+  it('is shared by topics with equal overrides', () => {
     const others = ['u', 'own'].map((name) => ({ ...created, name, id: name }));
     const image = applyChanges(emptyImage(), [
       created,
@@ -49,7 +49,7 @@ describe('the settings of a topic', () => {
     assert.equal(configOf('__consumer_offsets').log.compacts, true);
   });
 
-  it('take the strongest of the units of time', () => {
+  it('prefers ms to minutes, and minutes to hours', () => {
     const of = (file: string): number =>
       topicConfigOf(emptyImage(), brokerSettingsFrom(file, []).settings, 't').log.retentionMs;
     assert.equal(of('log.retention.hours=1\nlog.retention.minutes=1\nlog.retention.ms=7'), 7);
@@ -58,7 +58,7 @@ describe('the settings of a topic', () => {
     assert.equal(of('log.retention.ms=-5'), -1);
   });
 
-  it('pass over a stored text that does not parse', () => {
+  it('skips a stored value that does not parse', () => {
     const image = applyChanges(emptyImage(), [
       created,
       set('topic', 't', { 'retention.ms': 'rubbish', 'segment.bytes': '2097152' }),
@@ -67,7 +67,7 @@ describe('the settings of a topic', () => {
     assert.deepEqual([log.retentionMs, log.segmentBytes], [604_800_000, 2_097_152]);
   });
 
-  it('may have smaller segments for tests', () => {
+  it('allows small segments through internal.segment.bytes', () => {
     const image = applyChanges(emptyImage(), [
       created,
       set('topic', 't', { 'internal.segment.bytes': '1000' }),
@@ -75,7 +75,7 @@ describe('the settings of a topic', () => {
     assert.equal(topicConfigOf(image, brokerSettingsFrom('', []).settings, 't').log.segmentBytes, 1000);
   });
 
-  it('can compact, delete, both or neither', () => {
+  it('supports compact, delete, both or neither', () => {
     const of = (policy: string): [boolean, boolean] => {
       const { log } = topicConfigOf(
         emptyImage(),

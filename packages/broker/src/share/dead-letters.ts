@@ -84,7 +84,7 @@ export class DeadLetters {
         const letters = new Letters(this.#options.clock.now(), headers);
         next = topic.copies ? await this.#copy(letters, source, range, next) : letters.name(range, next);
         const error = await this.#produce(topic.name, partition % topic.partitions, letters);
-        if (error !== ErrorCode.NONE) return `${topic.name} does not take them: ${errorName(error)}`;
+        if (error !== ErrorCode.NONE) return `failed to produce to dead-letter topic ${topic.name}: ${errorName(error)}`;
       }
     }
     return undefined;

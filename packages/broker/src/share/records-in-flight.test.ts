@@ -67,10 +67,10 @@ class Scene {
   }
 }
 
-test('members take what nobody has, accept it, and the start moves on', () => {
+test('members acquire available records, and accepting them advances the start offset', () => {
   const scene = new Scene(30);
   assert.equal(scene.take('a', 10), '0-9 x1');
-  assert.equal(scene.take('b', 5), '10-19 x1', 'a whole batch');
+  assert.equal(scene.take('b', 5), '10-19 x1', 'acquires the full batch');
   assert.equal(scene.take('b', 5, { strict: true }), '20-24 x1');
   assert.deepEqual(scene.say('b', 10, 19, ACCEPT), ['10 19 2 1']);
   assert.equal(scene.state.describe(), 'from 0, 0-9 acquired by a x1, 10-19 done, 20-24 acquired by b x1');
@@ -81,7 +81,7 @@ test('members take what nobody has, accept it, and the start moves on', () => {
   assert.equal(scene.take('a', 100), 'nothing');
 });
 
-test('what is released comes again, what is rejected does not, each record by itself', () => {
+test('redelivers released records but not rejected ones, per record', () => {
   const scene = new Scene(5);
   scene.take('a', 10);
   assert.deepEqual(scene.say('a', 0, 4, ACCEPT, RELEASE, REJECT, GAP, RELEASE), [
@@ -93,18 +93,18 @@ test('what is released comes again, what is rejected does not, each record by it
   assert.equal(scene.take('b', 10), '1-1 x2, 4-4 x2');
 });
 
-test('a change counts once it is stored; until then nobody else has the records, and they come back if it fails', () => {
+test('an acknowledgement takes effect only when persisted and is undone if the write fails', () => {
   const scene = new Scene(10);
   scene.take('a', 10);
   scene.begin('a', 0, 4, RELEASE);
   assert.equal(scene.state.describe(), 'from 0, 0-4 acquired by a x1 -> available, 5-9 acquired by a x1');
   assert.equal(scene.take('b', 10), 'nothing');
-  assert.equal(scene.say('a', 0, 0, ACCEPT), ErrorCode.INVALID_RECORD_STATE, 'once only');
+  assert.equal(scene.say('a', 0, 0, ACCEPT), ErrorCode.INVALID_RECORD_STATE, 'a pending record cannot be acknowledged again');
   scene.state.settled(1, false);
   assert.equal(scene.state.describe(), 'from 0, 0-9 acquired by a x1');
 });
 
-test('nobody acknowledges what he does not have; a request with one wrong record changes nothing', () => {
+test('rejects the whole acknowledgement if the member has not acquired one of its records', () => {
   const scene = new Scene(20);
   scene.take('a', 10);
   const before = scene.state.describe();
@@ -115,18 +115,18 @@ test('nobody acknowledges what he does not have; a request with one wrong record
   assert.equal(scene.say('a', 0, 9, ACCEPT), ErrorCode.INVALID_RECORD_STATE);
 });
 
-test('a lock runs out unless it is renewed', () => {
+test('a lock expires unless it is renewed', () => {
   const scene = new Scene(10);
   scene.take('a', 10);
   assert.deepEqual(scene.expire(LOCK_MS - 1), { stored: [], givenUp: [] });
-  assert.deepEqual(scene.say('a', 0, 4, RENEW), [], 'nothing to store');
+  assert.deepEqual(scene.say('a', 0, 4, RENEW), [], 'a renewal is not persisted');
   assert.equal(scene.state.nextExpiryMs, LOCK_MS);
   scene.expire(1);
   assert.equal(scene.state.describe(), 'from 0, 0-4 acquired by a x1, 5-9 available x1');
   assert.equal(scene.take('b', 10), '5-9 x2');
 });
 
-test('one bad record does not take good ones with it: they come in smaller parts, and only it is given up', () => {
+test('isolates a poison record with smaller deliveries and archives only that record', () => {
   const scene = new Scene(100, 100);
   const sizes: number[] = [];
   const givenUp: string[] = [];
@@ -184,16 +184,16 @@ test('ends an acquired range at the first log batch boundary after batchSize rec
   assert.equal(scene.take('a', 12, { batchSize: 4 }), '0-5 x1, 6-11 x1');
 });
 
-test('no more than so many records are in flight', () => {
+test('limits the number of records in flight', () => {
   const scene = new Scene(1000);
   scene.limits = { ...LIMITS, maxRecordLocks: 15 };
-  assert.equal(scene.take('a', 1000), '0-19 x1', 'the batch that reaches it is taken whole');
+  assert.equal(scene.take('a', 1000), '0-19 x1', 'the batch that reaches the limit is acquired in full');
   assert.equal(scene.state.nextOffset(scene.limits), undefined);
   scene.say('a', 0, 9, ACCEPT);
   assert.equal(scene.take('a', 3, { strict: true }), '20-22 x1');
 });
 
-test('holes in the log and batches without records for members are done', () => {
+test('marks log gaps and undeliverable batches as done', () => {
   const scene = new Scene(0);
   const batch = (firstOffset: number, lastOffset: number, delivered = true) => ({
     firstOffset,
@@ -213,11 +213,11 @@ test('holes in the log and batches without records for members are done', () => 
   assert.equal(scene.state.describe(), 'from 3, 3-5 acquired by a x1, 6-8 done, 9-9 acquired by a x1');
   scene.state.deletedBefore(5);
   assert.equal(scene.state.startOffset, 5);
-  assert.deepEqual(scene.say('a', 3, 5, ACCEPT), ['5 5 2 1'], 'what is deleted is left out');
+  assert.deepEqual(scene.say('a', 3, 5, ACCEPT), ['5 5 2 1'], 'deleted offsets are omitted');
   assert.equal(scene.state.startOffset, 9);
 });
 
-test('what was stored is taken up again; what had no time to be is delivered anew', () => {
+test('restores persisted state and redelivers records that have none', () => {
   const stored = (firstOffset: number, lastOffset: number, deliveryState: number) => ({
     firstOffset,
     lastOffset,
@@ -228,7 +228,7 @@ test('what was stored is taken up again; what had no time to be is delivered ane
   assert.equal(state.describe(), 'from 7, 7-7 available x0, 8-9 available x2, 10-12 done');
 });
 
-test('whatever members do: nobody gets what is another’s or done, and in the end everything is done', () => {
+test('never delivers an acquired or done record and eventually completes all records', () => {
   const step = fc.record({
     member: fc.constantFrom('a', 'b', 'c'),
     act: fc.constantFrom('take', 'say', 'settle', 'fail', 'time', 'leave'),
@@ -260,7 +260,7 @@ test('whatever members do: nobody gets what is another’s or done, and in the e
         for (const range of taken.split(', ')) {
           const [first = 0, last = 0] = range.split(' x')[0]?.split('-').map(Number) ?? [];
           for (let offset = first; offset <= last; offset++) {
-            assert.ok(!owner.has(offset), `${offset} is another's`);
+            assert.ok(!owner.has(offset), `${offset} is acquired by another member`);
             assert.ok(!done.has(offset), `${offset} is done`);
             owner.set(offset, member);
           }
@@ -297,7 +297,7 @@ test('whatever members do: nobody gets what is another’s or done, and in the e
       while (scene.take('last', 1000) !== 'nothing')
         for (let offset = scene.state.startOffset; offset < scene.state.endOffset; offset++)
           scene.say('last', offset, offset, ACCEPT);
-      assert.equal(scene.state.startOffset, 60, 'none is forgotten');
+      assert.equal(scene.state.startOffset, 60, 'every record is done');
     }),
     { numRuns: 200 },
   );

@@ -243,13 +243,13 @@ export class RecordsInFlight {
     if (lastOffset >= this.endOffset)
       return {
         error: ErrorCode.INVALID_REQUEST,
-        message: `Batch record not found. Nothing from offset ${this.endOffset} on has been delivered.`,
+        message: `Batch record not found. No record at or after offset ${this.endOffset} has been delivered.`,
       };
     for (const span of this.#spans.within(firstOffset, lastOffset)) {
       const at = `The record at offset ${span.firstOffset} is`;
       if (span.state !== 'acquired') return invalidState(`${at} not acquired.`);
       if (span.memberId !== memberId) return invalidState(`${at} acquired by another member.`);
-      if (span.change !== undefined) return invalidState(`${at} acknowledged already.`);
+      if (span.change !== undefined) return invalidState(`${at} already acknowledged.`);
     }
     return undefined;
   }

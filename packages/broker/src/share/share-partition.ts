@@ -140,7 +140,7 @@ export class SharePartition implements PartitionWaiter {
   /** Resolves with undefined once the acknowledgement is persisted, or with an error. */
   async acknowledge(memberId: string, batches: readonly AcknowledgedBatch[]): Promise<Refusal | undefined> {
     if (this.over)
-      return { error: ErrorCode.NOT_LEADER_OR_FOLLOWER, message: 'The share partition is not led here.' };
+      return { error: ErrorCode.NOT_LEADER_OR_FOLLOWER, message: 'This broker is not the leader of the share partition.' };
     const renews = batches.some(({ acknowledgeTypes }) => acknowledgeTypes.includes(AcknowledgeType.RENEW));
     if (renews && !this.#options.config().renewsLocks)
       return {
@@ -153,7 +153,7 @@ export class SharePartition implements PartitionWaiter {
     const error = await this.#store(change);
     return error === ErrorCode.NONE
       ? undefined
-      : { error: toldError(error), message: 'It could not be stored.' };
+      : { error: toldError(error), message: 'Failed to persist the acknowledgement with the share coordinator.' };
   }
 
   /** Releases the records of a member that has left. */

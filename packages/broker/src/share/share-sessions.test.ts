@@ -12,7 +12,7 @@ const connectionOf = (principal: string) => ({
 const connection = connectionOf('ada');
 const at = (partition: number) => ({ topicId: 'jobs', partition });
 
-test('a session that ends while its partitions are added or forgotten takes and gives no room for them', () => {
+test('adding or removing partitions of an ended session does not affect the partition limit', () => {
   const sessions = new ShareSessions({ maxSessions: 10, maxPartitions: 1 }, () => {});
   const begin = (memberId: string): ShareSession => {
     const session = sessions.create('group', memberId, connection);
@@ -28,7 +28,7 @@ test('a session that ends while its partitions are added or forgotten takes and 
   assert.deepEqual([sessions.add(next, at(0)), sessions.add(next, at(1))], [true, false]);
 });
 
-test('where partitions are too many, a much larger session gives way', () => {
+test('at the partition limit, evicts a much larger session', () => {
   const ended: string[] = [];
   const sessions = new ShareSessions({ maxSessions: 10, maxPartitions: 10 }, ({ memberId }) =>
     ended.push(memberId),

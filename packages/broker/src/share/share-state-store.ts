@@ -94,7 +94,7 @@ const UNKNOWN: StateRead & ShareSummary = {
   stateBatches: [],
 };
 
-export class PeerStateStore implements ShareStateStore, Omit<ShareStates, 'endOffsetOf'> {
+export class PeerStateStore implements ShareStateStore, Omit<ShareStates, 'getEndOffset'> {
   readonly #options: PeerStateStoreOptions;
 
   constructor(options: PeerStateStoreOptions) {

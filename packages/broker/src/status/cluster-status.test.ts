@@ -20,10 +20,10 @@ after(() => real.drop());
 const runtime = { clock: new NodeClock({ holdsProcess: true }), random: new NodeRandom() };
 const topicId = 'AAAAAAAAAAAAAAAAAAAAAQ';
 
-describe('the status of a cluster', { skip: real.missing }, () => {
-  it('tells who takes part, who leads, and what is stored', async () => {
+describe('clusterStatus', { skip: real.missing }, () => {
+  it('reports processes, leaders and storage', async () => {
     const database = await openPostgres({ url: real.url, clock: runtime.clock });
-    assert.equal(await clusterStatus(database, runtime), undefined, 'there is none');
+    assert.equal(await clusterStatus(database, runtime), undefined, 'no cluster yet');
     await migrate(database);
     const onFatal = (error: Error): void => assert.fail(error);
     const { settings } = brokerSettingsFrom('', []);

@@ -14,7 +14,7 @@ function auditAt(clock: { nowMs: number }): { audit: Audit; lines: Record<string
   return { audit: new Audit(logger, { monotonic: () => clock.nowMs }), lines };
 }
 
-test('a refusal is told once a minute, with how often it was', () => {
+test('logs a repeated denial once a minute, with its count', () => {
   const clock = { nowMs: 0 };
   const { audit, lines } = auditAt(clock);
   for (let i = 0; i < 5; i += 1) audit.refused(BOB, 'write', 'topic orders');
@@ -40,7 +40,7 @@ test('a refusal is told once a minute, with how often it was', () => {
   });
 });
 
-test('what a client does all the time is counted, each thing by itself', () => {
+test('rate-limits a frequent action separately for each resource', () => {
   const clock = { nowMs: 0 };
   const { audit, lines } = auditAt(clock);
   for (let i = 0; i < 5; i += 1) audit.doneOften(BOB, 'group.set-offsets', ['g: a', 'g: b']);
@@ -56,7 +56,7 @@ test('what a client does all the time is counted, each thing by itself', () => {
   );
 });
 
-test('who makes up names fills neither the memory nor the log', () => {
+test('made-up resource names fill neither the memory nor the log', () => {
   const clock = { nowMs: 0 };
   const { audit, lines } = auditAt(clock);
   for (let i = 0; i < MAX_COUNTED + 500; i += 1) audit.refused(BOB, 'read', `topic ${i}`);
@@ -67,7 +67,7 @@ test('who makes up names fills neither the memory nor the log', () => {
   assert.equal(lines.at(-1)?.['others'], 500);
 });
 
-test('a request about very many things, or a very long name, is told shortly', () => {
+test('limits the entries per request and truncates long names', () => {
   const { audit, lines } = auditAt({ nowMs: 0 });
   audit.done(BOB, 'topic.create', ['x'.repeat(1000), ...Array<string>(149).fill('t')]);
   assert.equal(lines.length, 101);

@@ -61,7 +61,12 @@ export class Audit {
     for (const name of what.slice(0, MAX_NAMED)) this.#count(actor, action, {}, name);
   }
 
-  #count(actor: Actor, action: string, fields: { readonly operation?: string }, what: string): void {
+  /** Logs a failed authentication attempt. Rate-limited. */
+authenticationFailed(actor: Actor, what: string): void {
+this.#count(actor, 'authentication.failed', {}, what);
+}
+
+#count(actor: Actor, action: string, fields: { readonly operation?: string }, what: string): void {
     const nowMs = this.#clock.monotonic();
     const key = [actor.principal, actor.clientHost, action, fields.operation, what].join('\0');
     const before = this.#counted.get(key);

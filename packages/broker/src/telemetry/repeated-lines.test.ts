@@ -4,7 +4,7 @@ import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
 import { pino } from 'pino';
 import { withoutRepeats } from './repeated-lines.ts';
 
-it('writes the first lines of every message in a minute, and tells how many others there were', () => {
+it('writes the first lines of each message per minute and reports how many were suppressed', () => {
   const clock = new SimulatedClock();
   const written: Record<string, unknown>[] = [];
   const logger = pino(
@@ -13,10 +13,10 @@ it('writes the first lines of every message in a minute, and tells how many othe
   );
   for (let port = 0; port < 1000; port++) logger.warn({ port }, 'refused');
   logger.error('damaged');
-  for (let i = 0; i < 30; i++) logger.info('asked for');
+  for (let i = 0; i < 30; i++) logger.info('requested');
 
   const count = (msg: string): number => written.filter((line) => line['msg'] === msg).length;
-  assert.deepEqual([count('refused'), count('damaged'), count('asked for')], [20, 1, 30]);
+  assert.deepEqual([count('refused'), count('damaged'), count('requested')], [20, 1, 30]);
 
   written.length = 0;
   clock.advance(60_000);
@@ -24,7 +24,7 @@ it('writes the first lines of every message in a minute, and tells how many othe
   assert.deepEqual(
     written.map(({ msg, line, times, port }) => [msg, line ?? port, times]),
     [
-      ['lines were left out of the log: there were too many', 'refused', 980],
+      ['repeated log lines suppressed', 'refused', 980],
       ['refused', 1, undefined],
     ],
   );

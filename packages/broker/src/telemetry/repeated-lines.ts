@@ -26,8 +26,8 @@ export function withoutRepeats(clock: Pick<Clock, 'monotonic'>): LogMethod {
       for (const [line, times] of lines) {
         if (times > LINES_A_PERIOD)
           write.apply(this, [
-            { line, times: times - LINES_A_PERIOD },
-            'lines were left out of the log: there were too many',
+            { event: 'log.suppressed', line, times: times - LINES_A_PERIOD },
+            'repeated log lines suppressed',
           ]);
       }
       lines.clear();

@@ -39,7 +39,7 @@ export async function run(disk: Disk, changes: Partial<AdoptOptions> = {}): Prom
   try {
     return await adopt(optionsFor(disk, changes));
   } finally {
-    assert.deepEqual(await contentBelow(disk, '/kafka'), before, 'the source is only read');
+    assert.deepEqual(await contentBelow(disk, '/kafka'), before, 'the source must be unchanged');
   }
 }
 

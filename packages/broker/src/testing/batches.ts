@@ -50,7 +50,7 @@ export function recordsIn(records: Uint8Array | readonly Uint8Array[] | null): R
   const bytes = inOnePiece(records);
   const read: ReadRecord[] = [];
   for (const at of batchPositions(bytes)) {
-    assert.equal(batchCrc(bytes, at), batchComputedCrc(bytes, at), 'the CRC of a batch that was read');
+    assert.equal(batchCrc(bytes, at), batchComputedCrc(bytes, at), 'batch CRC');
     const cursor = openBatch(bytes, at);
     while (cursor.next())
       read.push({

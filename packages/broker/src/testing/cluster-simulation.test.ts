@@ -7,12 +7,12 @@ import { withoutSync } from './simulation/without-sync.ts';
 const SEEDS = 2;
 
 for (let seed = 1; seed <= SEEDS; seed++) {
-  test(`everything holds under faults, seed ${seed}`, async () => {
+  test(`all guarantees hold under faults, seed ${seed}`, async () => {
     const result = await runClusterSimulation(seed);
     assert.deepEqual(result.violations, []);
     assert.ok(
       result.acknowledged > 50 && result.commits > 0,
-      `the run did something: ${JSON.stringify(result)}`,
+      `the run made too little progress: ${JSON.stringify(result)}`,
     );
   });
 }
@@ -22,10 +22,10 @@ test('the same seed gives the same run', async () => {
   assert.deepEqual(await runClusterSimulation(3), await runClusterSimulation(3));
 });
 
-test('records acknowledged before they are durable are noticed', async () => {
+test('detects records that are acknowledged before they are durable', async () => {
   let noticed = 0;
   for (let seed = 1; seed <= 4; seed++) {
     if ((await runClusterSimulation(seed, { wrapDisk: withoutSync })).violations.length > 0) noticed += 1;
   }
-  assert.ok(noticed >= 2, `${noticed} of 4 runs noticed`);
+  assert.ok(noticed >= 2, `detected in ${noticed} of 4 runs`);
 });

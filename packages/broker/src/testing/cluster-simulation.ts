@@ -176,7 +176,7 @@ class ClusterSimulation {
     if (outcome !== true)
       violated(
         this.#world,
-        `${who} did not come to rest within ${REST_LIMIT_MS} ms after the faults: ${this.#unrest() ?? 'at rest only then'}`,
+        `${who} did not converge within ${REST_LIMIT_MS} ms after the faults: ` + `${this.#unrest() ?? 'converged too late'}`,
       );
   }
 
@@ -193,7 +193,7 @@ class ClusterSimulation {
       const position =
         this.#members.map((member) => member.positions.get(key)).find((at) => at !== undefined) ?? -1;
       if (position < partition.end || group.committed(key) < partition.end) {
-        return `${key} ends at ${partition.end}, is read to ${position} and committed to ${group.committed(key)}`;
+        return `${key} has end offset ${partition.end}, position ${position} and committed offset ` + `${group.committed(key)}`;
       }
     }
     return undefined;

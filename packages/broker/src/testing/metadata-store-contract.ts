@@ -47,7 +47,7 @@ export function describeMetadataStore(
   options: { readonly skip?: string | false } = {},
 ): void {
   describe(name, options, () => {
-    it('begins empty and finds after a restart what was proposed', async () => {
+    it('starts empty and recovers its changes after a restart', async () => {
       const open = await newPlace();
       const store = await open();
       assert.equal(store.image.version, 0);
@@ -67,7 +67,7 @@ export function describeMetadataStore(
       assert.equal(again.image.version, 3);
     });
 
-    it('lets each proposal decide on what those before it did, also within one group', async () => {
+    it('each proposal sees the effects of earlier ones, even in the same commit', async () => {
       const store = await (await newPlace())();
       assert.deepEqual(await Promise.all(['a', 'a', 'b'].map((name) => createTopicOnce(store, name))), [
         'created',
@@ -77,7 +77,7 @@ export function describeMetadataStore(
       assert.equal(store.image.version, 2);
     });
 
-    it('writes and syncs once for all that was proposed meanwhile, and tells subscribers once', async () => {
+    it('commits concurrent proposals together and notifies subscribers once', async () => {
       const store = await (await newPlace())();
       const published: [number, number][] = [];
       store.subscribe((image, previous) => published.push([previous.version, image.version]));
@@ -85,7 +85,7 @@ export function describeMetadataStore(
       assert.deepEqual(published, [[0, 3]]);
     });
 
-    it('has told every subscriber before it answers', async () => {
+    it('notifies subscribers before the proposal resolves', async () => {
       const store = await (await newPlace())();
       let seen: MetadataImage | undefined;
       const unsubscribe = store.subscribe((image) => (seen = image));
@@ -96,7 +96,7 @@ export function describeMetadataStore(
       assert.notEqual(seen, store.image);
     });
 
-    it('fails the one proposal that throws or proposes the impossible', async () => {
+    it('fails only the proposal that throws or contains an invalid change', async () => {
       const store = await (await newPlace())();
       const [thrown, impossible, fine] = await Promise.allSettled([
         store.propose(() => {
@@ -112,7 +112,7 @@ export function describeMetadataStore(
       assert.deepEqual(topicNames(store), ['a']);
     });
 
-    it('takes no more than there is room for, but what takes some away, and goes on once there is room', async () => {
+    it('rejects additions when full, still accepts deletions, and recovers once there is space', async () => {
       const open = await newPlace();
       const store = await open({ snapshotAfterBytes: 500, maxBytes: 5_000 });
       const isFull = (error: unknown): boolean => error instanceof MetadataError && error.code === 'FULL';
@@ -132,7 +132,7 @@ export function describeMetadataStore(
       assert.deepEqual(topicNames(await open()), ['again']);
     });
 
-    it('stores more changes of one request than a call can have arguments', async () => {
+    it('stores a proposal with more changes than a function call can take as arguments', async () => {
       const store = await (await newPlace())();
       const changes = Array.from({ length: 200_000 }, (_, index): MetadataChange => ({
         kind: 'producer-ids-allocated',
@@ -141,7 +141,7 @@ export function describeMetadataStore(
       assert.equal(await store.propose(() => ({ changes, answer: 'stored' })), 'stored');
     });
 
-    it('refuses proposals after it was closed, and finishes those before', async () => {
+    it('completes pending proposals on close and rejects later ones', async () => {
       const store = await (await newPlace())();
       const last = createTopic(store, 'a');
       await store.close();

@@ -4,18 +4,18 @@ import { runShareSimulation } from './share-simulation.ts';
 import { withoutSync } from './simulation/without-sync.ts';
 
 for (const seed of [1, 2, 3])
-  test(`a job queue keeps its promises while the broker dies again and again, seed ${seed}`, async () => {
+  test(`share group guarantees hold under repeated crashes, seed ${seed}`, async () => {
     const { violations, deliveries, crashes } = await runShareSimulation(seed);
     assert.deepEqual(violations, []);
-    assert.ok(deliveries > 60 && crashes > 3, 'something has happened');
+    assert.ok(deliveries > 60 && crashes > 3, 'the run made too little progress');
   });
 
-test('acknowledgements that are answered before they are durable are noticed', async () => {
+test('detects acknowledgements that are confirmed before they are durable', async () => {
   const noticed: string[] = [];
   for (let seed = 1; seed <= 10; seed++) {
     // Sometimes the broker detects the corruption itself and fails to restart.
     const run = runShareSimulation(seed, { wrapDisk: withoutSync });
     noticed.push(...(await run.catch(() => ({ violations: [] }))).violations);
   }
-  assert.match(noticed.join('\n'), /was delivered though it is done/);
+  assert.match(noticed.join('\n'), /was delivered after it was completed/);
 });

@@ -115,10 +115,10 @@ class JobQueue {
       for (let offset = firstOffset; offset <= lastOffset; offset++) offsets.push(offset);
     for (const offset of offsets) {
       const holder = this.#holders.get(offset);
-      if (this.#done.has(offset)) this.violations.push(`${offset} was delivered though it is done`);
+      if (this.#done.has(offset)) this.violations.push(`${offset} was delivered after it was completed`);
       if (holder !== undefined && holder.untilMs > nowMs)
         this.violations.push(
-          `${offset} was delivered to ${member.memberId} while ${holder.member.memberId} has it`,
+          `${offset} was delivered to ${member.memberId} while ${holder.member.memberId} holds it`,
         );
       this.#holders.set(offset, { member, untilMs: nowMs + LOCK_MS - 50 });
       this.#delivered.add(offset);
@@ -164,7 +164,7 @@ class JobQueue {
         offsets.length === accepted.lastOffset - accepted.firstOffset + 1 ? [accepted] : each(offsets);
       const answer = await member.acknowledge(said);
       if (answer.responses[0]?.partitions[0]?.errorCode !== ErrorCode.NONE)
-        this.violations.push(`nobody else is there, and ${offsets.join(' ')} cannot be accepted`);
+        this.violations.push(`the only member cannot accept ${offsets.join(' ')}`);
     }
     for (let offset = 0; offset < RECORDS; offset++)
       if (!this.#delivered.has(offset)) this.violations.push(`${offset} was never delivered`);

@@ -119,7 +119,7 @@ export class SimulatedClient implements ConnectionHandler {
       if (this.#received.length < end) return;
       const correlationId = this.#received.readInt32BE(4);
       const waiting = this.#waiting.shift();
-      assert.equal(correlationId, waiting?.correlationId, 'answers come in the order of their requests');
+      assert.equal(correlationId, waiting?.correlationId, 'responses must arrive in request order');
       waiting?.resolve(this.#received.subarray(8, end));
       this.#received = this.#received.subarray(end);
     }
@@ -129,13 +129,13 @@ export class SimulatedClient implements ConnectionHandler {
 
   closed(error: Error | undefined): void {
     this.#over = true;
-    const reason = new Disconnected(error?.message ?? 'the connection ended', { cause: error });
+    const reason = new Disconnected(error?.message ?? 'connection closed', { cause: error });
     for (const { reject } of this.#waiting.splice(0)) reject(reason);
     this.#onEnded();
   }
 
   #expect(correlationId: number): Promise<Buffer> {
-    if (this.#over) return Promise.reject(new Disconnected('the connection has ended'));
+    if (this.#over) return Promise.reject(new Disconnected('the connection is closed'));
     return new Promise((resolve, reject) => this.#waiting.push({ correlationId, resolve, reject }));
   }
 }

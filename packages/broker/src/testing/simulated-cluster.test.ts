@@ -6,7 +6,7 @@ import { createTopic, produce, readAll } from './calls.ts';
 import { Disconnected } from './simulated-client.ts';
 import { simulate, SimulatedCluster } from './simulated-cluster.ts';
 
-test('what was acknowledged is there after a power cut, a crash of the process and an orderly stop', () =>
+test('acknowledged records survive a power failure, a process crash and a graceful shutdown', () =>
   simulate({ seed: 3 }, async (cluster) => {
     let client = await cluster.connect();
     assert.equal((await createTopic(client, 'topic')).errorCode, ErrorCode.NONE);
@@ -25,7 +25,7 @@ test('what was acknowledged is there after a power cut, a crash of the process a
     }
   }));
 
-test('a request under way when the process dies is never answered', () =>
+test('a request in flight when the process dies gets no response', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'topic');
@@ -35,7 +35,7 @@ test('a request under way when the process dies is never answered', () =>
     await assert.rejects(cluster.connect(), Disconnected);
   }));
 
-test('the data folder has one owner', () =>
+test('a second process cannot open the data directory', () =>
   simulate({}, async (cluster) => {
     assert.match((await cluster.startSecond()).message, /belongs to another process/);
     const client = await cluster.connect();

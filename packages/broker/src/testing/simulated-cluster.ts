@@ -80,7 +80,7 @@ export class SimulatedCluster implements SimulatedBrokers {
 
   /** The running process. */
   get running(): RunningBrokers {
-    assert(this.#running !== undefined, 'the brokers run');
+    assert(this.#running !== undefined, 'the brokers are not running');
     return this.#running;
   }
 
@@ -101,7 +101,7 @@ export class SimulatedCluster implements SimulatedBrokers {
 
   /** Starts the process. Rejects if startup fails. */
   async start(): Promise<void> {
-    assert(this.#clock === undefined, 'one process at a time');
+    assert(this.#clock === undefined, 'a process is already running');
     const clock = this.scheduler.clock.forProcess();
     this.#clock = clock;
     this.fatal = undefined;
@@ -159,7 +159,7 @@ export class SimulatedCluster implements SimulatedBrokers {
     } catch (error) {
       return error as Error;
     }
-    throw new assert.AssertionError({ message: 'a second process owns the same folder' });
+    throw new assert.AssertionError({ message: 'a second process started on the same data directory' });
   }
 
   /** Shuts down gracefully. */

@@ -33,7 +33,7 @@ export async function testDatabase(name: string): Promise<TestDatabase> {
   const database = `test_${name}_${process.pid}`;
   const url = `postgres://postgres@${host}:${port}/${database}`;
   if (!existsSync(script)) {
-    const missing = `there is no PostgreSQL to test with: ${script} is missing`;
+    const missing = `PostgreSQL is not available for tests: ${script} is missing`;
     if (process.env['CI'] === 'true') throw new Error(missing);
     return { missing, url, host, port, drop: async () => undefined };
   }

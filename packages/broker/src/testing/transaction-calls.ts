@@ -99,7 +99,7 @@ export async function initialized(
   for (;;) {
     const { error, producer } = await initProducer(coordinator, transactionalId, options);
     if (error === 'NONE') return producer;
-    if (!PASSING.includes(error)) throw new Error(`InitProducerId was answered ${error}`);
+    if (!PASSING.includes(error)) throw new Error(`InitProducerId failed with ${error}`);
     await cluster.sleep(PAUSE_MS);
   }
 }

@@ -12,10 +12,10 @@ import { runTransactionSimulation } from './transaction-simulation.ts';
 const SEEDS = [8, 23, 56];
 
 for (const seed of SEEDS) {
-  test(`what is copied in transactions is there exactly once, seed ${seed}`, async () => {
+  test(`transactional copying is exactly once, seed ${seed}`, async () => {
     const result = await runTransactionSimulation(seed);
     assert.deepEqual(result.violations, []);
-    assert.ok(result.committed > 10, `the run did something: ${JSON.stringify(result)}`);
+    assert.ok(result.committed > 10, `the run made too little progress: ${JSON.stringify(result)}`);
   });
 }
 
@@ -23,11 +23,11 @@ test('the same seed gives the same run', async () => {
   assert.deepEqual(await runTransactionSimulation(2), await runTransactionSimulation(2));
 });
 
-test('transactions that are acknowledged before they are durable are noticed', async () => {
+test('detects transactions that are acknowledged before they are durable', async () => {
   let noticed = 0;
   for (let seed = 1; seed <= 6; seed++) {
     const { violations } = await runTransactionSimulation(seed, { wrapDisk: withoutSync });
     if (violations.length > 0) noticed += 1;
   }
-  assert.ok(noticed >= 2, `${noticed} of 6 runs noticed`);
+  assert.ok(noticed >= 2, `detected in ${noticed} of 6 runs`);
 });

@@ -306,8 +306,8 @@ class TransactionSimulation {
   async #inTime(work: Promise<unknown>, who: string): Promise<void> {
     const outcome = await Promise.race([work.then(() => true), this.#cluster.sleep(REST_LIMIT_MS)]);
     if (outcome === true) return;
-    const why = (await this.#unrest()) ?? 'at rest only then';
-    violated(this.#world, `${who} did not come to rest within ${REST_LIMIT_MS} ms after the faults: ${why}`);
+    const why = (await this.#unrest()) ?? 'converged too late';
+    violated(this.#world, `${who} did not converge within ${REST_LIMIT_MS} ms after the faults: ${why}`);
     this.#world.abandon();
   }
 
@@ -338,11 +338,11 @@ class TransactionSimulation {
         const [stable, end] = await connections.use(leader, (client) =>
           Promise.all([READ_COMMITTED, 0].map((level) => latestOffset(client, topic, partition, level))),
         );
-        if (stable !== end) return `${topic}/${partition} is stable up to ${stable} and ends at ${end}`;
+        if (stable !== end) return `${topic}/${partition} has last stable offset ${stable} and end offset ${end}`;
       }
     } catch (error) {
       if (!(error instanceof Unanswered)) throw error;
-      return 'no answer';
+      return 'no response';
     }
     return undefined;
   }

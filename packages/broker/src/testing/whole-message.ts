@@ -14,13 +14,13 @@ const roots: ReadonlyMap<string, StructSchema> = new Map(
  */
 export function wholeMessage(name: string, fields: Readonly<Record<string, unknown>>): StructValue {
   const root = roots.get(name);
-  assert(root !== undefined, `there is a message ${name}`);
+  assert(root !== undefined, `unknown message ${name}`);
   return wholeStruct(root, fields);
 }
 
 function wholeStruct(struct: StructSchema, given: Readonly<Record<string, unknown>>): StructValue {
   const unknown = Object.keys(given).filter((key) => !struct.fields.some((field) => field.name === key));
-  assert.deepEqual(unknown, [], `fields of ${struct.name}`);
+  assert.deepEqual(unknown, [], `unknown fields in ${struct.name}`);
   const value: StructValue = {};
   for (const field of struct.fields) {
     const item = given[field.name];

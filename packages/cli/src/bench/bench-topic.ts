@@ -23,12 +23,12 @@ export interface TopicOptions {
 
 export function benchCommand(parent: Command, name: string, count: number): Command {
   return clientCommand(parent, `${name} [topic]`)
-    .option('-n, --count <n>', 'how many records', countFrom(1), count)
-    .option('-s, --size <size>', 'bytes of a value', parseSize, 1000)
+    .option('-n, --count <n>', 'number of records', countFrom(1), count)
+    .option('-s, --size <size>', 'size of each value, in bytes', parseSize, 1000)
     .addOption(
       new Option(
         '--partitions <n>',
-        `of the topic, if it has to be made (default topic: ${DEFAULT_TOPIC})`,
+        `partition count if the topic must be created (default topic: ${DEFAULT_TOPIC})`,
       ).argParser(countFrom(1)),
     );
 }
@@ -44,7 +44,7 @@ export async function ensureTopic(
       { topic, ...(partitions === undefined ? {} : { partitions }) },
       context.call,
     );
-    context.note(`Topic ${topic} was made; "moldau topics delete ${topic}" takes it away.`);
+    context.note(`Created topic ${topic}. Remove it with "moldau topics delete ${topic}".`);
   } catch (error) {
     if ((error as { code?: unknown }).code !== 'TOPIC_ALREADY_EXISTS') throw error;
   }

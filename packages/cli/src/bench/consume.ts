@@ -25,7 +25,7 @@ export function addBenchConsume(parent: Command): void {
       };
       const available = (await list('latest')) - (await list('earliest'));
       if (available === 0)
-        throw usageFailure(`Topic ${name} is empty: "moldau bench produce ${name}" fills it.`);
+        throw usageFailure(`Topic ${name} is empty. Fill it with "moldau bench produce ${name}".`);
       const wanted = Math.min(options.count, available);
       const progress = new Progress(context.terminal, 'bench', wanted);
       const consumer = kafka.consumer({

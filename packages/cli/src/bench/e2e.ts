@@ -43,8 +43,8 @@ export function addBenchE2e(parent: Command): void {
         if (read?.partition !== partition || read.offset !== offset) {
           throw new CommandFailure(
             EXIT.failed,
-            `Someone else writes to ${name}: the record read is not the one sent.`,
-            'Take a topic of your own.',
+            `Another producer is writing to ${name}: the consumed record is not the one that was sent.`,
+            'Use a dedicated topic.',
           );
         }
         return ms;

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Figures } from './figures.ts';
 
-test('percentiles, average and maximum of latencies', () => {
+test('computes the percentiles, average and maximum of latencies', () => {
   const figures = new Figures();
   for (let ms = 1; ms <= 1000; ms++) figures.latency(ms);
   figures.records = 1000;
@@ -17,6 +17,6 @@ test('percentiles, average and maximum of latencies', () => {
   near(latency!.p999, 999);
 });
 
-test('without latencies there are none', () => {
+test('reports null latency if none was recorded', () => {
   assert.equal(new Figures().result().latency, null);
 });

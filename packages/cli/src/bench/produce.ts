@@ -26,17 +26,17 @@ interface ProduceBenchOptions extends TopicOptions {
 
 export function addBenchProduce(parent: Command): void {
   benchCommand(parent, 'produce', 1_000_000)
-    .option('--rate <n>', 'records a second (default: as many as go)', countFrom(1))
+    .option('--rate <n>', 'records per second (default: unlimited)', countFrom(1))
     .addOption(
-      new Option('-z, --compression <codec>', 'how batches are compressed')
+      new Option('-z, --compression <codec>', 'compression codec')
         .choices(['none', 'gzip', 'snappy', 'lz4', 'zstd'])
         .default('none'),
     )
     .addOption(
-      new Option('--acks <acks>', 'who must have a record').choices(['all', '1', '0']).default('all'),
+      new Option('--acks <acks>', 'acknowledgements that the producer requires').choices(['all', '1', '0']).default('all'),
     )
-    .option('--batch-size <size>', "of the producer's batches", parseSize)
-    .option('--linger <duration>', 'how long a batch waits to become full', parseDuration)
+    .option('--batch-size <size>', 'producer batch size', parseSize)
+    .option('--linger <duration>', 'how long the producer waits to fill a batch', parseDuration)
     .action(
       runs<ProduceBenchOptions>(async (context, options, topic: string | undefined) => {
         const name = topic ?? DEFAULT_TOPIC;

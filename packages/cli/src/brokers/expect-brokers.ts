@@ -10,5 +10,5 @@ export async function expectBrokers(context: CommandContext, ids: readonly numbe
   const { brokers } = await admin.cluster.describe(context.call);
   const missing = ids.find((id) => !brokers.some((each) => each.id === id));
   if (missing !== undefined)
-    throw notFound(`There is no broker ${missing}.`, '"moldau brokers list" shows those there are.');
+    throw notFound(`Broker ${missing} does not exist.`, '"moldau brokers list" lists the brokers.');
 }

@@ -10,7 +10,7 @@ import { expectBrokers } from './expect-brokers.ts';
 export function addBrokersLogDirs(parent: Command): void {
   clientCommand(parent, 'log-dirs')
     .option('--broker <ids>', 'only these brokers, such as 0,2', parseNumbers)
-    .option('--partitions', 'every partition, not sums of topics')
+    .option('--partitions', 'show each partition instead of totals per topic')
     .action(
       runs<{ broker?: readonly number[]; partitions?: boolean }>(async (context, options) => {
         if (options.broker !== undefined) await expectBrokers(context, options.broker);

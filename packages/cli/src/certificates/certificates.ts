@@ -20,7 +20,7 @@ const CLIENT_DAYS = 365;
 const MOST_DAYS = 3650;
 
 function certificatesCommand(parent: Command, name: string): Command {
-  return localCommand(parent, name).option('--data <folder>', 'the data folder of the broker', './data');
+  return localCommand(parent, name).option('--data <dir>', 'the broker\'s data directory', './data');
 }
 
 /** @throws CommandFailure if the broker was never started with --secure */
@@ -29,7 +29,7 @@ function folderOf({ data }: FolderOptions): SecurityFolder {
   if (!folder.exists)
     throw notFound(
       `There is no certificate authority in ${folder.path}.`,
-      '"moldau serve --secure" makes one; --data says where the data lies.',
+      '"moldau serve --secure" creates one. Use --data to select the data directory.',
     );
   return folder;
 }
@@ -67,9 +67,9 @@ export function addCertificatesShow(parent: Command): void {
 export function addCertificatesRenew(parent: Command): void {
   certificatesCommand(parent, 'renew')
     .description(
-      'Give the broker a new key and certificate. A broker that runs takes them up within a minute; its clients notice nothing.',
+      'Issue a new key and certificate for the broker. A running broker loads them within a minute, ' + 'without disrupting clients.',
     )
-    .option('--host <name>', 'a further name or address of the broker; may be repeated', gatherList)
+    .option('--host <name>', 'an additional host name or IP address of the broker; may be repeated', gatherList)
     .action(
       runs<FolderOptions & { readonly host?: readonly string[] }>(async (context, options) => {
         const folder = folderOf(options);
@@ -78,7 +78,7 @@ export function addCertificatesRenew(parent: Command): void {
         const hosts = hostsOf(folder.certificate);
         await context.output.show({
           data: { hosts, validUntil },
-          tables: [`A new certificate for ${hosts.join(', ')}, valid until ${validUntil}.`],
+          tables: [`Issued a new certificate for ${hosts.join(', ')}, valid until ${validUntil}.`],
         });
       }),
     );
@@ -87,24 +87,24 @@ export function addCertificatesRenew(parent: Command): void {
 export function addCertificatesClient(parent: Command): void {
   certificatesCommand(parent, 'client <user>')
     .description(
-      'Issue a certificate by which a client is known (ssl.client.auth): key and certificate in one PEM file.',
+      'Issue a client certificate for mutual TLS (ssl.client.auth). The key and the certificate are ' + 'written to one PEM file.',
     )
-    .option('--days <n>', 'how long it is valid', countFrom(1, MOST_DAYS), CLIENT_DAYS)
-    .option('--out <file>', 'where to write it; default: USER.pem in the security folder')
+    .option('--days <n>', 'validity period in days', countFrom(1, MOST_DAYS), CLIENT_DAYS)
+    .option('--out <file>', 'output file (default: USER.pem in the security directory)')
     .action(
       runs<FolderOptions & { readonly days: number; readonly out?: string }>(
         async (context, { data, days, out }, user: string) => {
           if (!/^[\w.@-]{1,64}$/.test(user))
-            throw usageFailure('A user has 1 to 64 letters, digits, ".", "_", "@" and "-".');
+            throw usageFailure('A user name must consist of 1 to 64 letters, digits, ".", "_", "@" and "-".');
           if (['ca', 'broker'].includes(user) && out === undefined)
-            throw usageFailure(`${user}.pem is taken: give --out.`);
+            throw usageFailure(`The file name ${user}.pem is reserved. Use --out.`);
           const folder = folderOf({ data });
           const { certificate, key } = issue(folder.authority, { name: user, nowMs: Date.now(), days });
           const file = out ?? join(folder.path, `${user}.pem`);
           writeOwnersFile(file, `${key}${certificate}`);
           await context.output.show({
             data: { user, file, days },
-            tables: [`${file} has the key and the certificate of ${user}. Rules call it User:CN=${user}.`],
+            tables: [`Wrote the key and certificate of ${user} to ${file}. In ACLs, the principal is User:CN=${user}.`],
           });
         },
       ),

@@ -23,7 +23,7 @@ export async function withClusterAndBucket<Result>(
   { cluster, bucket, s3Endpoint: endpoint }: BucketOptions,
   work: (context: RecoveryContext) => Promise<Result>,
 ): Promise<Result> {
-  if (bucket === undefined) throw usageFailure('Which bucket?', 'Name it with --bucket or MOLDAU_BUCKET.');
+  if (bucket === undefined) throw usageFailure('No bucket was specified.', 'Use --bucket or MOLDAU_BUCKET.');
   const { withCluster } = await import('@moldau/broker/recovery/open-recovery.ts');
   return withClusterDatabase(cluster, (deps) => withCluster({ ...deps, bucket, endpoint }, work));
 }

@@ -14,7 +14,7 @@ export interface ClusterDatabase {
 }
 
 export function clusterOption(): Option {
-  return new Option('--cluster <url>', 'the PostgreSQL of the cluster, postgres://user@host/database').env(
+  return new Option('--cluster <url>', 'the cluster\'s PostgreSQL URL, postgres://user@host/database').env(
     'MOLDAU_CLUSTER',
   );
 }
@@ -25,7 +25,7 @@ export async function withClusterDatabase<Result>(
   work: (deps: ClusterDatabase) => Promise<Result>,
 ): Promise<Result> {
   if (url === undefined)
-    throw usageFailure('Which cluster?', 'Name its PostgreSQL with --cluster or MOLDAU_CLUSTER.');
+    throw usageFailure('No cluster was specified.', 'Pass its PostgreSQL URL with --cluster or MOLDAU_CLUSTER.');
   const { openPostgres } = await import('@moldau/broker/database/postgres-database.ts');
   const { hasCluster } = await import('@moldau/broker/status/cluster-status.ts');
   const clock = new NodeClock({ holdsProcess: true });
@@ -34,7 +34,7 @@ export async function withClusterDatabase<Result>(
     if (!(await hasCluster(database))) {
       throw notFound(
         `There is no cluster in PostgreSQL ${database.name}.`,
-        'The first "moldau serve --cluster" makes one.',
+        'The first "moldau serve --cluster" creates one.',
       );
     }
     return await work({ database, clock, random: new NodeRandom() });

@@ -16,7 +16,7 @@ interface DecommissionOptions {
 export function addClusterDecommission(parent: Command): void {
   localCommand(parent, 'decommission')
     .description(
-      'Remove a stopped broker for good: running brokers replace it in all replica lists, its dynamic configs are deleted and its id becomes free. No data is moved.',
+      'Permanently remove a stopped broker. Running brokers replace it in all replica lists, its ' + 'dynamic configs are deleted and its id can be reused. No data is moved.',
     )
     .argument('<broker>', 'the id of the broker', countFrom(0, 0x7fffffff))
     .addOption(clusterOption())

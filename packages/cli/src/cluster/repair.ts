@@ -21,7 +21,7 @@ interface RepairOptions {
 export function addClusterRepair(parent: Command): void {
   localCommand(parent, 'repair')
     .description(
-      'Read a whole partition and show the offsets whose object is missing or corrupt. With --accept-data-loss, skip those offsets for good so that the partition is served again. Brokers may keep running. Exits with 1 while offsets are unreadable.',
+      'Read a whole partition and show the offsets whose object is missing or corrupt. With ' + '--accept-data-loss, permanently skip those offsets so that the partition is served again. ' + 'Brokers may keep running. Exits with 1 while offsets are unreadable.',
     )
     .argument('<topic>', 'the topic')
     .argument('<partition>', 'the partition number', countFrom(0))
@@ -29,7 +29,7 @@ export function addClusterRepair(parent: Command): void {
     .addOption(
       new Option('--bucket <url>', 'the bucket of the cluster, s3://name/prefix').env('MOLDAU_BUCKET'),
     )
-    .option('--s3-endpoint <url>', "an S3-compatible store that is not Amazon's")
+    .option('--s3-endpoint <url>', 'the endpoint of an S3-compatible object store')
     .option('--accept-data-loss', 'replace the lost offsets with empty batches; this cannot be undone')
     .action(
       runs<RepairOptions>(async ({ output }, options, topic: string, partition: number) => {
@@ -48,7 +48,7 @@ async function repair(
   topic: string,
   partition: number,
 ): Promise<LostOffsets[] | undefined> {
-  if (bucket === undefined) throw usageFailure('Which bucket?', 'Name it with --bucket or MOLDAU_BUCKET.');
+  if (bucket === undefined) throw usageFailure('No bucket was specified.', 'Use --bucket or MOLDAU_BUCKET.');
   const { openBucket } = await import('@moldau/runtime/node/open-bucket.ts');
   const { repairClusterPartition } = await import('@moldau/broker/repair/repair-cluster-partition.ts');
   return withClusterDatabase(cluster, async (deps) => {

@@ -23,7 +23,7 @@ interface StatusOptions {
 export function addClusterStatus(parent: Command): void {
   localCommand(parent, 'status')
     .description(
-      'Show the processes of a cluster with their leases, the brokers with what they lead, and what the records take in PostgreSQL and in the object store. Each broker tests its write and read paths. Exits with 1 if there is a problem.',
+      'Show the cluster\'s processes and leases, the number of partitions that each broker leads, and ' + 'the storage used in PostgreSQL and object storage. Each broker tests its write and read ' + 'paths. Exits with 1 if there is a problem.',
     )
     .addOption(clusterOption())
     .option('--no-probe', 'only read PostgreSQL: do not have the brokers test their write and read paths')
@@ -46,7 +46,7 @@ function unopenedText({
   unopened,
   unopenedNames,
 }: Pick<ProcessStatus, 'unopened' | 'unopenedNames'>): string {
-  if (unopened === null) return 'not told';
+  if (unopened === null) return 'unknown';
   if (unopened === 0) return 'none';
   return `${countText(unopened)}: ${unopenedNames.join(', ')}${unopened > unopenedNames.length ? ', ...' : ''}`;
 }
@@ -66,14 +66,14 @@ function shown(status: ClusterStatus, problems: readonly string[]): View {
           'brokers',
           { head: 'program', shrinkTo: 10 },
           { head: 'lease', ...right },
-          { head: 'changes behind', ...right },
-          { head: 'leads, but has not open', shrinkTo: 23 },
+          { head: 'metadata lag', ...right },
+          { head: 'unopened partitions', shrinkTo: 23 },
         ],
         rows: processes.map(({ host, brokerIds, program, leaseMs, behind, ...process }) => [
           host,
           brokerIds.join(', '),
           program,
-          leaseMs < 0 ? `over for ${durationText(-leaseMs)}` : durationText(leaseMs),
+          leaseMs < 0 ? `expired ${durationText(-leaseMs)} ago` : durationText(leaseMs),
           behind,
           unopenedText(process),
         ]),
@@ -87,7 +87,7 @@ function shown(status: ClusterStatus, problems: readonly string[]): View {
           ['cluster', status.clusterId],
           ['topics', countText(status.topics)],
           ['partitions', `${countText(status.partitions)}, ${countText(status.leaderless)} without a leader`],
-          ['records', `${bytesText(storage.bytes)}, of them ${bytesText(storage.inlineBytes)} in PostgreSQL`],
+          ['records', `${bytesText(storage.bytes)}, including ${bytesText(storage.inlineBytes)} in PostgreSQL`],
           ['rows', countText(storage.rows)],
           [
             'objects',
@@ -95,7 +95,7 @@ function shown(status: ClusterStatus, problems: readonly string[]): View {
           ],
           ['database', bytesText(storage.databaseBytes)],
           ['written', `${countText(storage.objectsWritten)} objects${since}: $${putsUsd.toFixed(2)}`],
-          ['storage', `$${monthUsd.toFixed(2)} a month, at Amazon's list price`],
+          ['storage', `$${monthUsd.toFixed(2)} per month at S3 list prices`],
         ],
       },
       ...(status.synchronousStandby ? [] : [NO_STANDBY]),

@@ -70,17 +70,17 @@ export function localCommand(parent: Command, nameAndArguments: string): Command
 
 /** Adds the `--yes` option, which skips the confirmation prompt. */
 export function destructive(command: Command): Command {
-  return command.option('-y, --yes', 'do not ask');
+  return command.option('-y, --yes', 'do not ask for confirmation');
 }
 
 function addCommonOptions(command: Command, connects: boolean): Command {
   const group = 'Output options:';
-  const format = new Option('-o, --output <format>', 'how results are shown')
+  const format = new Option('-o, --output <format>', 'output format')
     .choices([...OUTPUT_FORMATS])
     .default('table');
   command.addOption(format.helpGroup(group));
-  command.addOption(new Option('--no-color', 'no colours (also: NO_COLOR=1)').helpGroup(group));
-  command.addOption(new Option('--debug', 'show where an error comes from').helpGroup(group));
+  command.addOption(new Option('--no-color', 'disable colors (env: NO_COLOR=1)').helpGroup(group));
+  command.addOption(new Option('--debug', 'print stack traces of errors').helpGroup(group));
   return connects ? addConnectionOptions(command) : command;
 }
 
@@ -244,12 +244,12 @@ class RunningCommand implements CommandContext {
     if (this.#options.yes === true) return;
     const what = typeof about === 'string' ? about : await about();
     if (!this.terminal.canAsk) {
-      throw usageFailure(`${what} Nobody can be asked here.`, 'Give --yes to do it without a question.');
+      throw usageFailure(`${what} Cannot ask for confirmation without a terminal.`, 'Pass --yes to proceed without confirmation.');
     }
     const { createInterface } = await import('node:readline/promises');
     const lines = createInterface({ input: process.stdin, output: process.stderr });
     try {
-      const answer = await lines.question(`${what} Go on? [y/N] `, { signal: this.signal });
+      const answer = await lines.question(`${what} Continue? [y/N] `, { signal: this.signal });
       if (!/^y(?:es)?$/i.test(answer.trim())) throw usageFailure('Nothing was done.');
     } catch (error) {
       // Start the shell's prompt on a new line.

@@ -4,59 +4,59 @@ import { brokerError, clientError } from '@moldau/client/errors/kafka-error.ts';
 import { explain } from './command-failure.ts';
 import { EXIT } from './exit-code.ts';
 
-test('a connection waited for in vain: the last try says why, and the library’s hint is said in options', () => {
+test('a connection timeout reports the last attempt\'s error, with the hint translated to CLI flags', () => {
   const why = clientError(
     'CONNECTION_FAILED',
-    'cannot connect to a:1: nothing listens there (ECONNREFUSED)',
+    'cannot connect to a:1: connection refused (ECONNREFUSED)',
     {
-      hint: 'Check that the broker runs. Else set `tls: true` (or the TLS options that the cluster needs).',
+      hint: 'Check the port. Set `tls: true`, or the TLS options that the cluster requires.',
       cause: new Error('connect ECONNREFUSED 127.0.0.1:1'),
     },
   );
-  for (const waited of ['Metadata found no connection', 'the cluster was not reached']) {
+  for (const waited of ['no connection for Metadata', 'the cluster could not be reached']) {
     const error = clientError('TIMED_OUT', `${waited} within 3000 ms; ${why.message}`, { cause: why });
     assert.deepEqual(explain(error), {
       message:
-        'CONNECTION_FAILED: cannot connect to a:1: nothing listens there (ECONNREFUSED) (tried for 3 s)',
+        'CONNECTION_FAILED: cannot connect to a:1: connection refused (ECONNREFUSED) (tried for 3 s)',
       code: 'CONNECTION_FAILED',
-      hint: 'Check that the broker runs. Else give --tls (and --tls-ca, if it has a CA of its own).',
+      hint: 'Check the port. Pass --tls (and --tls-ca for a private CA).',
       exitCode: EXIT.unreachable,
     });
   }
 });
 
-test('a port that takes connections and says nothing', () => {
+test('reports a port that accepts connections but never responds as unreachable', () => {
   const { message, hint, exitCode } = explain(
-    clientError('TIMED_OUT', 'Metadata found no connection within 4000 ms'),
+    clientError('TIMED_OUT', 'no connection for Metadata within 4000 ms'),
   );
-  assert.equal(message, 'TIMED_OUT: no broker answered within 4 s.');
+  assert.equal(message, 'TIMED_OUT: no broker responded within 4 s.');
   assert.match(hint!, /moldau doctor/);
   assert.equal(exitCode, EXIT.unreachable);
 });
 
-test('a request that took too long is no missing connection', () => {
-  const { exitCode } = explain(clientError('TIMED_OUT', 'Fetch was not answered within 4000 ms'));
+test('does not report a request timeout as an unreachable cluster', () => {
+  const { exitCode } = explain(clientError('TIMED_OUT', 'no response to Fetch within 4000 ms'));
   assert.equal(exitCode, EXIT.failed);
 });
 
-test('a cause is told once, and without what the message has already', () => {
-  const inner = clientError('PROTOCOL_ERROR', 'an HTTP server answered', { hint: 'Check the port.' });
-  const outer = clientError('PROTOCOL_ERROR', 'an HTTP server answered', {
+test('appends the cause only if the message does not already contain it', () => {
+  const inner = clientError('PROTOCOL_ERROR', 'an HTTP server responded', { hint: 'Check the port.' });
+  const outer = clientError('PROTOCOL_ERROR', 'an HTTP server responded', {
     broker: 'a:1',
     hint: 'Check the port.',
     cause: inner,
   });
-  assert.equal(explain(outer).message, 'PROTOCOL_ERROR: an HTTP server answered (broker a:1)');
+  assert.equal(explain(outer).message, 'PROTOCOL_ERROR: an HTTP server responded (broker a:1)');
   const serde = clientError('SERIALIZATION_FAILED', 'the value cannot be written', {
     cause: new Error('no number\nat x'),
   });
   assert.equal(
     explain(serde).message,
-    'SERIALIZATION_FAILED: the value cannot be written Because: no number',
+    'SERIALIZATION_FAILED: the value cannot be written Cause: no number',
   );
 });
 
-test('what brokers refuse has a hint that names the command to look with', () => {
+test('a broker error gets a hint that names a diagnostic command', () => {
   const error = brokerError(3, { topic: 'orders' });
   assert.match(explain(error).hint!, /moldau topics list/);
   assert.equal(explain(error).exitCode, EXIT.notFound);

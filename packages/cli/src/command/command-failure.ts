@@ -64,31 +64,31 @@ const UNREACHABLE_CODES = new Set([
 
 /** Fallback hints by error code, for errors that have no hint of their own. */
 const HINTS: Readonly<Record<string, string>> = {
-  CONNECTION_FAILED: 'Is the broker running there? "moldau doctor" checks the way to it step by step.',
+  CONNECTION_FAILED: 'Is the broker running at this address? "moldau doctor" checks the connection step by step.',
   CORRUPT_MESSAGE:
-    'The log of the broker names the file. With a Moldau broker stopped, "moldau doctor --data <folder>" says what can be saved.',
-  KAFKA_STORAGE_ERROR: '"moldau doctor" tells whether files are damaged or a disk is full.',
-  TIMED_OUT: 'A larger --timeout waits longer; "moldau doctor" tells whether all brokers answer.',
-  SASL_AUTHENTICATION_FAILED: 'Check --sasl, --sasl-user and where the password comes from.',
+    'The broker\'s log names the file. For Moldau, stop the broker and run "moldau doctor --data ' + '<dir>" to see what can be recovered.',
+  KAFKA_STORAGE_ERROR: '"moldau doctor" checks for corrupt files and full disks.',
+  TIMED_OUT: 'Increase --timeout, or run "moldau doctor" to check that all brokers respond.',
+  SASL_AUTHENTICATION_FAILED: 'Check --sasl, --sasl-user and the password.',
   UNSUPPORTED_SASL_MECHANISM: "Choose one of the broker's mechanisms with --sasl.",
   INVALID_REPLICATION_FACTOR: '"moldau brokers list" shows how many brokers there are.',
   TOPIC_ALREADY_EXISTS: '"moldau topics describe" shows it.',
-  INVALID_CONFIG: '"moldau configs get --all" shows the settings there are, and their values.',
-  SECURITY_DISABLED: 'The brokers keep no access rules: they need authorizer.class.name.',
-  TRANSACTIONAL_ID_NOT_FOUND: '"moldau transactions list" shows the transactions there are.',
+  INVALID_CONFIG: '"moldau configs get --all" lists all configs and their values.',
+  SECURITY_DISABLED: 'ACLs are disabled on the brokers. Set authorizer.class.name to enable them.',
+  TRANSACTIONAL_ID_NOT_FOUND: '"moldau transactions list" lists the transactions.',
   TOPIC_AUTHORIZATION_FAILED: allowedBy('topic NAME'),
   GROUP_AUTHORIZATION_FAILED: allowedBy('group NAME'),
   CLUSTER_AUTHORIZATION_FAILED: allowedBy('cluster'),
   TRANSACTIONAL_ID_AUTHORIZATION_FAILED: allowedBy('transactional-id ID'),
-  UNKNOWN_TOPIC_OR_PARTITION: '"moldau topics list" shows the topics there are.',
-  GROUP_ID_NOT_FOUND: '"moldau groups list" shows the groups there are.',
+  UNKNOWN_TOPIC_OR_PARTITION: '"moldau topics list" lists the topics.',
+  GROUP_ID_NOT_FOUND: '"moldau groups list" lists the groups.',
   NON_EMPTY_GROUP: 'Stop its members first; "moldau groups describe" shows them.',
-  UNSUPPORTED_BY_BROKER: 'The broker is too old for this; "moldau brokers list" shows what it is.',
+  UNSUPPORTED_BY_BROKER: 'The broker is too old for this operation. "moldau brokers describe" shows its API versions.',
 };
 
 /** A principal that is denied usually cannot change ACLs either, so the hint refers to an administrator. */
 function allowedBy(about: string): string {
-  return `An administrator can allow it: moldau rules add USER may OPERATION ${about}.`;
+  return `An administrator can allow it: moldau acls add USER may OPERATION ${about}.`;
 }
 
 /** Error codes caused by invalid input. No request was sent. */
@@ -131,9 +131,9 @@ function explainKafkaError(error: KafkaErrorShape): Explanation {
       };
     }
     return {
-      message: `TIMED_OUT: no broker answered within ${seconds} s.`,
+      message: `TIMED_OUT: no broker responded within ${seconds} s.`,
       code: error.code,
-      hint: 'Is this the port of a Kafka broker? "moldau doctor" checks the way to it step by step.',
+      hint: 'Is this the port of a Kafka broker? "moldau doctor" checks the connection step by step.',
       exitCode: EXIT.unreachable,
     };
   }
@@ -144,7 +144,7 @@ function explainKafkaError(error: KafkaErrorShape): Explanation {
 }
 
 /** Matches the client's message for a timeout while waiting for a connection. */
-const NO_CONNECTION = /(?:found no connection|the cluster was not reached) within (\d+) ms/;
+const NO_CONNECTION = /(?:no connection for \S+|the cluster could not be reached) within (\d+) ms/;
 
 /** Maps a Kafka or client error code to an exit code. */
 export function exitCodeOf(code: string): ExitCode {
@@ -181,5 +181,5 @@ function withCause(error: KafkaErrorShape): string {
   if (why.includes('before secure TLS connection was established')) return message;
   // Strip the error code and the broker address, which the message also contains.
   const core = why.replace(/^[A-Z_]+: /, '').replace(/ \([^)]*\)$/, '');
-  return core === '' || message.includes(core) ? message : `${message} Because: ${why}`;
+  return core === '' || message.includes(core) ? message : `${message} Cause: ${why}`;
 }

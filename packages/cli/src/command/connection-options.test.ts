@@ -26,7 +26,7 @@ const settings = (
     readFile: (path) => `content of ${path}`,
   });
 
-test('which brokers: option, profile, environment, profile of the environment, profile in use, default', () => {
+test('picks brokers from --brokers, --profile, MOLDAU_BROKERS, MOLDAU_PROFILE, the default profile, then localhost', () => {
   const brokers = { brokers: ['option:1'] };
   const environment = { MOLDAU_BROKERS: 'env, env2:2', MOLDAU_PROFILE: 'prod', SECRET: 's' };
   assert.deepEqual(settings(brokers, environment).brokers, ['option:1']);
@@ -37,21 +37,21 @@ test('which brokers: option, profile, environment, profile of the environment, p
   assert.deepEqual(settings({}, {}, { profiles: {} }).brokers, ['localhost:9092']);
 });
 
-test("a profile's password goes to its own brokers only", () => {
+test('sends a profile\'s password only to that profile\'s brokers', () => {
   const environment = { MOLDAU_PROFILE: 'prod', SECRET: 's' };
   assert.equal(settings({}, environment).sasl?.secret(), 's');
   assert.equal(settings({ brokers: ['other:1'] }, environment).sasl, undefined);
   assert.equal(settings({ brokers: ['other:1'], profile: 'prod' }, environment).sasl?.username, 'me');
 });
 
-test('options go over what the profile says; files are read', () => {
+test('options override the profile, and referenced files are read', () => {
   const found = settings({ profile: 'prod', saslUser: 'you', saslPasswordFile: '/p', tlsServerName: 'x' });
   assert.equal(found.sasl?.username, 'you');
   assert.equal(found.sasl.secret(), 'content of /p');
   assert.deepEqual(found.tls, { ca: 'content of /ca.pem', servername: 'x' });
 });
 
-test('what cannot work is refused with what to do', () => {
+test('rejects invalid combinations with an actionable message', () => {
   const refused: readonly (readonly [ConnectionOptions, RegExp])[] = [
     [{ profile: 'none' }, /no profile none/],
     [{ profile: 'prod' }, /SECRET is not set/],
@@ -61,5 +61,5 @@ test('what cannot work is refused with what to do', () => {
   ];
   for (const [options, expected] of refused) assert.throws(() => settings(options), expected);
   for (const brokers of ['a:99999', 'http://a:9092', 'a b', '::1', ','])
-    assert.throws(() => settings({}, { MOLDAU_BROKERS: brokers }), /MOLDAU_BROKERS is wrong/, brokers);
+    assert.throws(() => settings({}, { MOLDAU_BROKERS: brokers }), /MOLDAU_BROKERS is invalid/, brokers);
 });

@@ -48,27 +48,27 @@ export function addConnectionOptions(command: Command): Command {
   const options = [
     new Option(
       '-b, --brokers <host:port,…>',
-      'brokers to begin with (env: MOLDAU_BROKERS; without any: localhost:9092)',
+      'bootstrap servers (env: MOLDAU_BROKERS; default: localhost:9092)',
     ).argParser(parseBrokers),
     ...['--bootstrap-server', '--bootstrap-servers', '--broker-list'].map((name) =>
       otherName(name, 'brokers', parseBrokers),
     ),
-    new Option('--profile <name>', 'connect as this profile says (env: MOLDAU_PROFILE)'),
-    new Option('--client-id <name>', 'what the brokers know this client as'),
-    new Option('--timeout <duration>', 'how long a request may take, such as 10s').argParser(parseDuration),
-    new Option('--tls', 'encrypt, and check the brokers by the CAs of the system'),
-    new Option('--tls-ca <file>', 'check the brokers by these CAs (PEM)'),
-    new Option('--tls-cert <file>', "this client's certificate (PEM)"),
-    new Option('--tls-key <file>', 'and its private key (PEM)'),
-    new Option('--tls-server-name <name>', 'the name the certificate must have, if not that of the address'),
-    new Option('--tls-insecure', 'take any certificate: for tests only'),
-    new Option('--sasl <mechanism>', `log in: ${SASL_MECHANISMS.join(', ')}`).argParser(parseMechanism),
-    new Option('--sasl-user <name>', 'as this user'),
-    new Option('--sasl-password-env <name>', 'with the password (or token) of this environment variable'),
-    new Option('--sasl-password-file <file>', 'with the password (or token) in this file'),
+    new Option('--profile <name>', 'connect with this profile (env: MOLDAU_PROFILE)'),
+    new Option('--client-id <name>', 'the client id to send to brokers'),
+    new Option('--timeout <duration>', 'request timeout, such as 10s').argParser(parseDuration),
+    new Option('--tls', 'use TLS and verify brokers against the system CAs'),
+    new Option('--tls-ca <file>', 'verify brokers against these CAs (PEM)'),
+    new Option('--tls-cert <file>', 'client certificate (PEM)'),
+    new Option('--tls-key <file>', 'private key of the client certificate (PEM)'),
+    new Option('--tls-server-name <name>', 'the name to expect in the broker certificate, if it differs from the address'),
+    new Option('--tls-insecure', 'skip certificate verification (for testing only)'),
+    new Option('--sasl <mechanism>', `SASL mechanism: ${SASL_MECHANISMS.join(', ')}`).argParser(parseMechanism),
+    new Option('--sasl-user <name>', 'SASL user name'),
+    new Option('--sasl-password-env <name>', 'read the password or token from this environment variable'),
+    new Option('--sasl-password-file <file>', 'read the password or token from this file'),
     new Option(
       '--sasl-password <password>',
-      'with this password; others on this machine can see it',
+      'the password (visible to other users of this machine)',
     ).hideHelp(),
   ];
   for (const option of options) command.addOption(option.helpGroup(GROUP));
@@ -89,8 +89,8 @@ function problemOf(brokers: readonly string[]): string | undefined {
     return port === undefined || Number(port) < 1 || Number(port) > 65_535;
   });
   if (wrong !== undefined)
-    return `"${wrong}" has not the form host:port, such as localhost:9092 or [::1]:9092.`;
-  return brokers.length === 0 ? 'It names no broker; localhost:9092 would be one.' : undefined;
+    return `"${wrong}" is not of the form host:port, such as localhost:9092 or [::1]:9092.`;
+  return brokers.length === 0 ? 'Specify at least one broker, such as localhost:9092.' : undefined;
 }
 
 /** Appends the default Kafka port if the address has none. */
@@ -100,7 +100,7 @@ export function withPort(broker: string): string {
 
 function parseMechanism(text: string): SaslMechanism {
   const mechanism = SASL_MECHANISMS.find((each) => each === text.toUpperCase());
-  if (mechanism === undefined) throw new InvalidArgumentError(`Known are ${SASL_MECHANISMS.join(', ')}.`);
+  if (mechanism === undefined) throw new InvalidArgumentError(`Supported mechanisms: ${SASL_MECHANISMS.join(', ')}.`);
   return mechanism;
 }
 
@@ -177,7 +177,7 @@ function chooseBrokers(options: ConnectionOptions, from: SettingsSource): Chosen
     const brokers = gatherList(envBrokers).map(withPort);
     const problem = problemOf(brokers);
     if (problem !== undefined)
-      throw usageFailure(`The environment variable MOLDAU_BROKERS is wrong. ${problem}`);
+      throw usageFailure(`The environment variable MOLDAU_BROKERS is invalid. ${problem}`);
     return { brokers, source: 'MOLDAU_BROKERS', profile: { brokers } };
   }
   const name = envProfile !== undefined && envProfile !== '' ? envProfile : from.profiles().use;
@@ -196,7 +196,7 @@ function namedProfile(name: string, from: SettingsSource): Profile {
     `There is no profile ${name}.`,
     names.length === 0
       ? 'Add it with "moldau profile add".'
-      : `Known are ${names.join(', ')}; "moldau profile add" adds one.`,
+      : `Existing profiles: ${names.join(', ')}. "moldau profile add" adds one.`,
   );
 }
 
@@ -212,7 +212,7 @@ function tlsOf(options: ConnectionOptions, profile: Profile, from: SettingsSourc
     return undefined;
   }
   if ((cert === undefined) !== (key === undefined)) {
-    throw usageFailure('A certificate needs its private key: give both --tls-cert and --tls-key.');
+    throw usageFailure('A client certificate requires its private key. Pass both --tls-cert and --tls-key.');
   }
   const read = (file: string, what: string): string => readNamed(from, file, what);
   return {
@@ -235,7 +235,7 @@ function saslOf(
     if (options.saslUser === undefined) return undefined;
     throw usageFailure(
       '--sasl-user needs --sasl with a mechanism.',
-      `Known are ${SASL_MECHANISMS.join(', ')}.`,
+      `Supported mechanisms: ${SASL_MECHANISMS.join(', ')}.`,
     );
   }
   if (username === '' && mechanism !== 'OAUTHBEARER') {
@@ -260,7 +260,7 @@ function secretOf(options: ConnectionOptions, profile: Profile, from: SettingsSo
   if (value === undefined) {
     throw usageFailure(
       `There is no password: the environment variable ${name} is not set.`,
-      'Set it, or name another with --sasl-password-env, or a file with --sasl-password-file.',
+      'Set it, or use --sasl-password-env or --sasl-password-file.',
     );
   }
   return () => value;
@@ -270,6 +270,6 @@ function readNamed(from: SettingsSource, file: string, what: string): string {
   try {
     return from.readFile(file);
   } catch (error) {
-    throw usageFailure(`The ${what} file cannot be read: ${(error as Error).message}`);
+    throw usageFailure(`Cannot read the ${what} file: ${(error as Error).message}`);
   }
 }

@@ -23,7 +23,7 @@ export const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   'groups describe': ['moldau groups describe billing'],
   'groups lag': [
     'moldau groups lag billing --watch',
-    'moldau groups lag billing --max 10000 || echo "too far behind"',
+    'moldau groups lag billing --max 10000 || echo "lag too high"',
   ],
   'groups seek': [
     'moldau groups seek billing --to earliest --dry-run',
@@ -40,7 +40,7 @@ export const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   'brokers quorum': ['moldau brokers quorum'],
   'connect serve': [
     'moldau connect serve --allow-path /srv/archive --brokers kafka.example:9092',
-    'moldau connect serve --listen 0.0.0.0:8083 --advertised worker-1.example:8083 --rest-login-file rest.txt',
+    'moldau connect serve --listen 0.0.0.0:8083 --advertised worker-1.example:8083 ' + '--rest-credentials-file rest.txt',
   ],
   'connect apply': ['moldau connect apply shop.yaml'],
   'connect status': ['moldau connect status', 'moldau connect status archive -o json'],
@@ -61,14 +61,14 @@ export const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
     'moldau transactions abort orders 3 --start 1042',
   ],
   'quotas list': ['moldau quotas list'],
-  'rules list': ['moldau rules list --principal User:alice'],
-  'rules remove': [
-    'moldau rules remove alice may read topic orders',
-    'moldau rules remove --principal User:alice',
+  'acls list': ['moldau acls list --principal User:alice'],
+  'acls remove': [
+    'moldau acls remove alice may read topic orders',
+    'moldau acls remove --principal User:alice',
   ],
-  'rules explain': [
-    'moldau rules explain --user alice --topic orders',
-    'moldau rules explain --topic orders',
+  'acls explain': [
+    'moldau acls explain --user alice --topic orders',
+    'moldau acls explain --topic orders',
   ],
   'users list': ['moldau users list'],
   'users set': [
@@ -78,15 +78,15 @@ export const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   ],
   'users remove': ['moldau users remove alice'],
   'tokens list': ['moldau tokens list'],
-  'tokens create': ['moldau tokens create --renewer scheduler --lasts 2d'],
+  'tokens create': ['moldau tokens create --renewer scheduler --max-lifetime 2d'],
   'tokens renew': ['moldau tokens renew 3qA1xkSTRoOd0kQ1vUfWZA --for 12h'],
-  'tokens end': ['moldau tokens end 3qA1xkSTRoOd0kQ1vUfWZA'],
+  'tokens expire': ['moldau tokens expire 3qA1xkSTRoOd0kQ1vUfWZA'],
   'certificates show': ['moldau certificates show --data /var/lib/moldau'],
   'certificates renew': ['moldau certificates renew --host kafka.example'],
   'certificates client': ['moldau certificates client billing'],
   doctor: [
     'moldau doctor --brokers kafka.example:9093 --tls',
-    'moldau doctor --data ./data --give-up orders-0',
+    'moldau doctor --data ./data --repair orders-0 --accept-data-loss',
   ],
   trace: [
     'moldau trace --listen localhost:9999 --brokers localhost:9092',

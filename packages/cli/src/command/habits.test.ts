@@ -93,11 +93,11 @@ async function parse(argv: readonly string[]): Promise<void> {
 const wordsOf = (line: string): string[] =>
   Array.from(line.matchAll(/"[^"]*"|\S+/g), ([word]) => word.replaceAll('"', ''));
 
-test('what works elsewhere works here', async () => {
+test('accepts command lines in the style of other tools', async () => {
   for (const line of WORKS) await assert.doesNotReject(parse(wordsOf(line)), line);
 });
 
-test('what has another name here is refused with the right command, which works', async () => {
+test('rejects other tools\' spellings and suggests a valid equivalent', async () => {
   for (const [typed, ours] of Object.entries(MEANT)) {
     await assert.rejects(parse(wordsOf(typed)), typed);
     assert.equal(whatWasMeant(wordsOf(typed)), `moldau ${ours}`, typed);
@@ -105,7 +105,7 @@ test('what has another name here is refused with the right command, which works'
   }
 });
 
-test('nothing is said about a command line that only has a mistake', () => {
+test('suggests nothing for an ordinary mistake', () => {
   for (const line of ['topics list --colour', 'topics create', 'consume x --from', 'nothing like it'])
     assert.equal(whatWasMeant(wordsOf(line)), undefined, line);
 });

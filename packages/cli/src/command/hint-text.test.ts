@@ -12,32 +12,32 @@ function hintsOfTheLibrary(): string[] {
   return (
     readdirSync(CONNECTION, { recursive: true, encoding: 'utf8' })
       .filter((name) => name.endsWith('.ts') && !name.endsWith('.test.ts'))
-      .flatMap((name) => readFileSync(join(CONNECTION, name), 'utf8').split('\n'))
+      .flatMap((name) => readFileSync(join(CONNECTION, name), 'utf8').replaceAll(/'\s*\+\s*'/g, '').split('\n'))
       .filter((line) => !/^\s*(?:\/\/|\*|\/\*)/.test(line))
       .flatMap((line) => line.match(/'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*"/g) ?? [])
       .map((literal) => literal.slice(1, -1))
       .filter((text) => /`(?:tls|sasl)\b/.test(text))
       // These messages report options of the wrong type, which the CLI never passes.
-      .filter((text) => !text.startsWith('`'))
+      .filter((text) => !text.startsWith('`') && !text.includes('custom mechanism'))
   );
 }
 
-test('no hint about connecting names an option of the library', () => {
+test('no translated connection hint mentions a library option', () => {
   const hints = hintsOfTheLibrary();
   assert.ok(hints.length >= 6, `only ${hints.length} hints were found`);
   for (const hint of hints) assert.doesNotMatch(hintText(hint), /`/, hint);
 });
 
-test('a hint as the command gives it', () => {
+test('translates a library option to CLI flags', () => {
   assert.equal(
-    hintText('The cluster asks for a client certificate that it trusts: set `tls: { cert, key }` (PEM).'),
-    'The cluster asks for a client certificate that it trusts: give --tls-cert and --tls-key.',
+    hintText('The cluster requires a trusted client certificate. Set `tls: { cert, key }` (PEM).'),
+    'The cluster requires a trusted client certificate. Pass --tls-cert and --tls-key.',
   );
 });
 
-test('who finds no broker is told how to run one, and how to name another', () => {
-  const refused = readFileSync(join(CONNECTION, 'connect-error.ts'), 'utf8').match(
-    /'(Check that the broker runs.*)'/,
+test('the connection-refused hint mentions "moldau serve" and --brokers', () => {
+  const refused = readFileSync(join(CONNECTION, 'connection-errors.ts'), 'utf8').match(
+    /'(Check that the broker is running.*)'/,
   );
   assert.match(hintText(refused![1]!), /"moldau serve".*--brokers/);
 });

@@ -5,8 +5,8 @@
 
 const WORDS: readonly (readonly [string, string])[] = [
   [
-    'Check that the broker runs and that the port is right.',
-    'Check that the broker runs ("moldau serve" runs one), and that --brokers names its address.',
+    'Check that the broker is running and that the port is correct.',
+    'Check that the broker is running ("moldau serve" starts one) and that --brokers has its address.',
   ],
   ['as `tls: { ca }` (PEM)', 'with --tls-ca'],
   ['`tls: { rejectUnauthorized: false }`', '--tls-insecure'],
@@ -14,27 +14,28 @@ const WORDS: readonly (readonly [string, string])[] = [
   ['`tls: { cert, key }`', '--tls-cert and --tls-key'],
   ['as `tls: { servername }`', 'with --tls-server-name'],
   [
-    '`tls: true` (or the TLS options that the cluster needs)',
-    '--tls (and --tls-ca, if it has a CA of its own)',
+    '`tls: true`, or the TLS options that the cluster requires',
+    '--tls (and --tls-ca for a private CA)',
   ],
   [
-    '`tls: { minVersion, maxVersion }` as the cluster needs',
-    'NODE_OPTIONS=--tls-min-v1.0 for very old brokers',
+    'Set `tls: { minVersion, maxVersion }` to match the cluster.',
+    'For very old brokers, set NODE_OPTIONS=--tls-min-v1.0.',
   ],
   [
-    'The error comes from the `token` function given to `sasl`.',
-    'The token is read from where --sasl-password-file or --sasl-password-env say.',
+    'The error was thrown by the `sasl.token` function.',
+    'The token is read from --sasl-password-file or --sasl-password-env.',
   ],
   [
-    'The `token` function given to `sasl` has to resolve or reject within `connectTimeout`: give the requests it makes a time-out of their own.',
-    'The file that --sasl-password-file names has to be readable at once: a pipe that nobody writes to is not.',
+    'The `sasl.token` function must resolve or reject within `connectTimeout`. Add a timeout to ' + 'the requests that it makes.',
+    'The file given to --sasl-password-file must be readable immediately. A pipe without a writer blocks.',
   ],
   [
-    'The error comes from the `exchange` function given to `sasl`.',
-    'The error comes from this side of the log-in.',
+    'The error was thrown by the `sasl.exchange` function.',
+    'The error comes from the client side of the authentication exchange.',
   ],
   ['Set `sasl.mechanism` to one of these', 'Choose one of these with --sasl'],
-  ['`tls`', '--tls'],
+  ['the `tls` option', '--tls'],
+['the `sasl` option', '--sasl and --sasl-user'],
   ['`sasl`', '--sasl and --sasl-user'],
 ];
 
@@ -42,5 +43,5 @@ const WORDS: readonly (readonly [string, string])[] = [
 export function hintText(hint: string): string {
   let text = hint;
   for (const [library, command] of WORDS) text = text.replaceAll(library, command);
-  return text.replaceAll(/\b[Ss]et (?=--)/g, (word) => (word.startsWith('S') ? 'Give ' : 'give '));
+  return text.replaceAll(/\b[Ss]et (?=--)/g, (word) => (word.startsWith('S') ? 'Pass ' : 'pass '));
 }

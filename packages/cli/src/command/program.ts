@@ -19,13 +19,13 @@ export async function programFor(
   version: string,
 ): Promise<Command> {
   const program = styled(new Command('moldau'))
-    .description("Apache Kafka's job in one command: a broker, and tools for any Kafka cluster.")
+    .description('A Kafka-compatible broker, and tools for any Kafka cluster.')
     .version(version, '-V, --version', 'print the version')
     .helpOption('-h, --help', 'print this help')
     .helpCommand(false)
     .addHelpText(
       'after',
-      '\nmoldau <command> --help tells more. Exit codes, formats, profiles: docs/command.md',
+      '\nRun moldau <command> --help for details. Exit codes, formats and profiles: docs/reference/cli.md',
     );
   const [first, second] = argv;
   for (const [name, entry] of Object.entries(table)) {
@@ -101,7 +101,7 @@ export async function runProgram(
     if (error.exitCode === 0 || error.code === 'commander.help') return;
     const { whatWasMeant } = await import('./habits.ts');
     const meant = whatWasMeant(argv);
-    const hint = meant === undefined ? '--help tells what there is.' : `Here that is: ${meant}`;
+    const hint = meant === undefined ? 'Use --help for usage.' : `Did you mean: ${meant}`;
     process.stderr.write(`        ${hint}\n`);
   }
 }
@@ -114,7 +114,7 @@ async function addArea(
 ): Promise<void> {
   const area = styled(program.command(name)).description(entry.summary).helpCommand(false);
   for (const alias of entry.aliases ?? []) area.alias(alias);
-  area.addHelpText('after', `\nmoldau ${name} <command> --help tells more.`);
+  area.addHelpText('after', `\nRun moldau ${name} <command> --help for details.`);
   for (const [leafName, leaf] of Object.entries(entry.commands)) {
     if (asked === 'all' || matches(asked, leafName, leaf)) await addLeaf(area, leafName, leaf);
     else addStub(area, leafName, leaf);
@@ -124,7 +124,7 @@ async function addArea(
 async function addLeaf(parent: Command, name: string, leaf: CommandLeaf): Promise<void> {
   await leaf.add(parent);
   const command = parent.commands.find((each) => each.name() === name);
-  if (command === undefined) throw new Error(`the code of ${name} did not add it`);
+  if (command === undefined) throw new Error(`the module of command ${name} did not register it`);
   for (const alias of leaf.aliases ?? []) command.alias(alias);
   ownOptionsFirst(command);
   const area = parent.parent === null ? '' : `${parent.name()} `;

@@ -6,13 +6,13 @@ import { QUIET_MS, watchFirstConnections } from './slow-connection.ts';
 
 const refused = clientError(
   'CONNECTION_FAILED',
-  'cannot connect to a:1: nothing listens there (ECONNREFUSED)',
+  'cannot connect to a:1: connection refused (ECONNREFUSED)',
   { retriable: true },
 );
 const publish = (event: 'connected' | 'failed', error: unknown = refused, host = 'a'): void =>
   connectionChannel.publish({ clientId: 'moldau', event, host, port: 1, error });
 
-test('who waits for a broker that is not there is told so, once, and not at once', () => {
+test('reports an unreachable broker once, after the grace period', () => {
   const notes: string[] = [];
   let now = 0;
   const stop = watchFirstConnections(
@@ -27,11 +27,11 @@ test('who waits for a broker that is not there is told so, once, and not at once
   publish('failed');
   stop();
   assert.deepEqual(notes, [
-    'cannot connect to a:1: nothing listens there (ECONNREFUSED); trying for 30 s, Ctrl-C ends',
+    'cannot connect to a:1: connection refused (ECONNREFUSED); retrying for 30 s, press Ctrl-C to stop',
   ]);
 });
 
-test('connections that break later are not talked about', () => {
+test('does not report a connection that fails after it succeeded', () => {
   const notes: string[] = [];
   let now = 0;
   const stop = watchFirstConnections(
@@ -46,7 +46,7 @@ test('connections that break later are not talked about', () => {
   assert.deepEqual(notes, []);
 });
 
-test('what is not tried again is left to the failure that comes', () => {
+test('does not report non-retriable errors', () => {
   const notes: string[] = [];
   let now = 0;
   const stop = watchFirstConnections(
@@ -60,7 +60,7 @@ test('what is not tried again is left to the failure that comes', () => {
   assert.deepEqual(notes, []);
 });
 
-test('an address that the cluster advertises is told as such', () => {
+test('mentions advertised.listeners for an unreachable advertised address', () => {
   const notes: string[] = [];
   let now = 0;
   const stop = watchFirstConnections(

@@ -36,8 +36,8 @@ export function watchFirstConnections(
     const why = explain(error).message.replace(/^[A-Z_]+: /, '');
     note(
       settings.brokers.includes(address)
-        ? `${why}; trying for ${settings.timeout / 1000} s, Ctrl-C ends`
-        : `${why}. This is the address that the broker tells its clients (advertised.listeners); "moldau doctor" tells more.`,
+        ? `${why}; retrying for ${settings.timeout / 1000} s, press Ctrl-C to stop`
+        : `${why}. The broker advertises this address to clients (advertised.listeners). Run "moldau ` + 'doctor" for details.',
     );
   };
   connectionChannel.subscribe(onMessage);

@@ -41,10 +41,10 @@ export function addCompletion(parent: Command): void {
   parent
     .command('completion')
     .description(
-      'Print a script that completes commands, options, topics and groups: source <(moldau completion bash)',
+      'Print a script that completes commands, options, topics and groups. Usage: source <(moldau ' + 'completion bash)',
     )
     .argument('[words...]', 'bash, zsh or fish')
-    .addOption(new Option('--words', 'what could come next, for the scripts').hideHelp())
+    .addOption(new Option('--words', 'print completion candidates (used by the scripts)').hideHelp())
     .action(async (words: string[], options: { words?: boolean }) => {
       if (options.words === true) {
         const { completions } = await import('./completions.ts');
@@ -57,7 +57,7 @@ export function addCompletion(parent: Command): void {
         const { report } = await import('../command/client-command.ts');
         const { terminalOf } = await import('../output/terminal.ts');
         const { stdout, stderr, stdin, env: environment } = process;
-        const failure = usageFailure('Name your shell: bash, zsh or fish.');
+        const failure = usageFailure('Specify a shell: bash, zsh or fish.');
         process.exitCode = report(failure, terminalOf({ stdout, stderr, stdin, environment }, true), {});
         return;
       }

@@ -5,7 +5,7 @@ import { completions } from './completions.ts';
 const words = async (...typed: string[]): Promise<string[]> =>
   (await completions(typed)).map(({ word }) => word);
 
-test('commands, options and their values', async () => {
+test('completes commands, options and option values', async () => {
   assert.deepEqual(await words('to'), ['topics', 'tokens']);
   assert.deepEqual(await words('topics', 'de'), ['describe', 'delete']);
   assert.deepEqual(await words('consume', 't', '--fo'), ['--format']);
@@ -14,18 +14,18 @@ test('commands, options and their values', async () => {
   assert.deepEqual(await words('completion', ''), ['bash', 'zsh', 'fish']);
 });
 
-test('a value behind "=": as one word, and taken apart as bash does', async () => {
+test('completes a value after "=", as one word and as split by bash', async () => {
   assert.deepEqual(await words('topics', 'list', '--output=j'), ['--output=json']);
   assert.deepEqual(await words('topics', 'list', '--output', '=', 'j'), ['json']);
   assert.deepEqual(await words('topics', 'list', '--output', '='), ['table', 'json', 'yaml']);
 });
 
-test('places to begin at and to go to', async () => {
+test('completes position keywords for --from and --to', async () => {
   assert.deepEqual(await words('consume', 'orders', '--from', 'l'), ['latest']);
   assert.deepEqual(await words('groups', 'seek', 'g', '--to', 's'), ['shift:-']);
   assert.deepEqual(await words('topics', 'reassign', 'orders', '--to', ''), []);
 });
 
-test('what help tells about', async () => {
+test('completes command names after "help"', async () => {
   assert.deepEqual(await words('help', 'topics', 'de'), ['describe', 'delete']);
 });

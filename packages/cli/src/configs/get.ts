@@ -12,9 +12,9 @@ import { addResourceArguments, resourceOf, resourceText } from './resource-argum
 
 export function addConfigsGet(parent: Command): void {
   addResourceArguments(clientCommand(parent, 'get'))
-    .argument('[settings...]', 'only these settings (default: those that somebody set)')
-    .option('-a, --all', 'defaults too')
-    .option('--documentation', 'what each setting means, as the broker says')
+    .argument('[configs...]', 'show only these configs (default: those that are overridden)')
+    .option('-a, --all', 'include defaults')
+    .option('--documentation', 'include the broker\'s documentation of each config')
     .action(
       runs<{ all?: boolean; documentation?: boolean }>(
         async (context, options, type: string, name: string | undefined, settings: string[]) => {
@@ -29,7 +29,7 @@ export function addConfigsGet(parent: Command): void {
             .filter((entry) => options.all === true || settings.length > 0 || !entry.isDefault)
             .sort((a, b) => (a.name < b.name ? -1 : 1));
           const what = resourceText(resource);
-          const empty = `${what[0]!.toUpperCase()}${what.slice(1)} has no settings of its own; --all shows the defaults.`;
+          const empty = `${what[0]!.toUpperCase()}${what.slice(1)} has no config overrides. Use --all to show the defaults.`;
           const tables =
             options.documentation === true && shown.length > 0
               ? shown.map((entry) => withMeaning(entry, context.terminal))
@@ -42,7 +42,7 @@ export function addConfigsGet(parent: Command): void {
 
 function settingsTable(entries: readonly ConfigEntry[], empty: string): TableView {
   return {
-    columns: ['setting', { head: 'value', shrinkTo: 20, align: 'left' }, 'from'],
+    columns: ['config', { head: 'value', shrinkTo: 20, align: 'left' }, 'source'],
     rows: entries.map((entry) => [entry.name, valueText(entry), sourceText(entry)]),
     empty,
   };
@@ -60,5 +60,5 @@ function valueText({ sensitive, value }: ConfigEntry): string | null {
 }
 
 function sourceText({ source, readOnly }: ConfigEntry): string {
-  return readOnly ? `${source}, fixed` : source;
+  return readOnly ? `${source}, read-only` : source;
 }

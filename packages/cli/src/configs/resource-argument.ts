@@ -9,8 +9,8 @@ import { usageFailure } from '../command/command-failure.ts';
 
 export function addResourceArguments(command: Command): Command {
   return command
-    .addArgument(new Argument('<type>', 'what has settings').choices([...RESOURCE_TYPES, 'brokers']))
-    .addArgument(new Argument('[name]', "its name, or the broker's id; none for brokers"));
+    .addArgument(new Argument('<type>', 'the resource type').choices([...RESOURCE_TYPES, 'brokers']))
+    .addArgument(new Argument('[name]', 'the resource name or broker id; omit it for "brokers"'));
 }
 
 /** @throws CommandFailure */
@@ -22,15 +22,15 @@ export async function resourceOf(
   if (type === 'brokers') {
     if (name !== undefined)
       throw usageFailure(
-        '"brokers" is the default of all brokers and has no name; one broker is "broker 1".',
+        '"brokers" is the cluster-wide default and takes no name. For one broker, use "broker 1".',
       );
     return { type: 'broker', name: '' };
   }
-  if (name === undefined) throw usageFailure(`Which ${type}? Name it behind "${type}".`);
+  if (name === undefined) throw usageFailure(`The ${type} name is missing. Specify it after "${type}".`);
   if (type.startsWith('broker')) {
     if (!/^\d+$/.test(name))
       throw usageFailure(
-        `A broker is named by its id, not "${name}".`,
+        `Expected a broker id, but got "${name}".`,
         '"moldau brokers list" shows the ids.',
       );
     await expectBrokers(context, [Number(name)]);

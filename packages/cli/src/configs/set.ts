@@ -8,10 +8,10 @@ import { addResourceArguments, resourceOf, resourceText } from './resource-argum
 
 export function addConfigsSet(parent: Command): void {
   addResourceArguments(clientCommand(parent, 'set'))
-    .argument('[settings...]', 'name=value')
-    .option('--append <name=value>', 'add to a list; may be repeated', gatherPairs)
-    .option('--subtract <name=value>', 'take out of a list; may be repeated', gatherPairs)
-    .option('--dry-run', 'only check whether it could be done')
+    .argument('[configs...]', 'name=value')
+    .option('--append <name=value>', 'append to a list config; may be repeated', gatherPairs)
+    .option('--subtract <name=value>', 'remove from a list config; may be repeated', gatherPairs)
+    .option('--dry-run', 'validate without changing anything')
     .addHelpText(
       'after',
       '\nExamples:\n  moldau configs set topic orders retention.ms=3600000\n  moldau configs set brokers log.retention.ms=172800000',
@@ -25,7 +25,7 @@ export function addConfigsSet(parent: Command): void {
           const set = words.reduce<Record<string, string>>((all, word) => pair(word, all), {});
           const { append = {}, subtract = {} } = options;
           if ([set, append, subtract].every((each) => Object.keys(each).length === 0))
-            throw usageFailure('Which setting? Give name=value.');
+            throw usageFailure('No config was specified. Pass name=value.');
           const resource = await resourceOf(context, type, named ? given : undefined);
           await (
             await context.admin()
@@ -46,6 +46,6 @@ function pair(word: string, all: Record<string, string>): Record<string, string>
   try {
     return gatherPairs(word, all);
   } catch {
-    throw usageFailure(`"${word}" has not the form name=value.`);
+    throw usageFailure(`"${word}" is not of the form name=value.`);
   }
 }

@@ -7,14 +7,14 @@ import { addResourceArguments, resourceOf, resourceText } from './resource-argum
 
 export function addConfigsUnset(parent: Command): void {
   addResourceArguments(clientCommand(parent, 'unset'))
-    .argument('[settings...]', 'names of settings')
-    .option('--dry-run', 'only check whether it could be done')
+    .argument('[configs...]', 'config names')
+    .option('--dry-run', 'validate without changing anything')
     .action(
       runs<{ dryRun?: boolean }>(
         async (context, options, type: string, given: string | undefined, rest: string[]) => {
           const named = type !== 'brokers';
           const remove = named || given === undefined ? rest : [given, ...rest];
-          if (remove.length === 0) throw usageFailure('Which setting? Name it.');
+          if (remove.length === 0) throw usageFailure('No config name was specified.');
           const resource = await resourceOf(context, type, named ? given : undefined);
           await (
             await context.admin()

@@ -8,7 +8,7 @@ import { WorkerClient, workerCommand, type WorkerOptions } from './worker-client
 export function addConnectApply(parent: Command): void {
   workerCommand(parent, 'apply <file>')
     .description(
-      'Give the connectors of a file to a running worker. Those that the file does not name stay as they are.',
+      'Create or update the connectors of a file on a running worker. Connectors that are not in the ' + 'file are left unchanged.',
     )
     .action(
       runs<WorkerOptions>(async (context, options, file: string) => {

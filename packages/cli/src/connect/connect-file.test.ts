@@ -5,7 +5,7 @@ import { parseConnectFile } from './connect-file.ts';
 
 const ARCHIVE = { 'connector.class': 'files', topics: 'clicks' };
 
-void test('reads a list of connectors, and one connector as Kafka Connect has it', () => {
+void test('reads a list of connectors, and a single connector in Kafka Connect\'s formats', () => {
   const all = { archive: ARCHIVE };
   const yaml = 'connectors:\n  archive:\n    connector.class: files\n    topics: clicks';
   assert.deepEqual(parseConnectFile(yaml, 'shop.yaml'), all);
@@ -14,16 +14,16 @@ void test('reads a list of connectors, and one connector as Kafka Connect has it
   assert.deepEqual(parseConnectFile(lines, 'a.properties'), { archive: { name: 'archive', ...ARCHIVE } });
 });
 
-void test('says what is wrong with a file', () => {
+void test('rejects a malformed file with a specific message', () => {
   const refused = (text: string, why: RegExp): void =>
     assert.throws(
       () => parseConnectFile(text, 'shop.yaml'),
       (error) => error instanceof CommandFailure && why.test(error.message),
     );
   refused('archive: {}', /no "connectors:"/);
-  refused('connectors: { archive: }', /connector archive has no settings/);
-  refused('brokers: a\nconnectors: { archive: {} }', /"brokers" stands beside/);
-  refused('a: b: c', /is no YAML/);
+  refused('connectors: { archive: }', /connector archive has no config/);
+  refused('brokers: a\nconnectors: { archive: {} }', /unknown top-level key "brokers"/);
+  refused('a: b: c', /is not valid YAML/);
 });
 
 void test('reads a bare config, repeated JSON keys, and continued .properties lines', () => {

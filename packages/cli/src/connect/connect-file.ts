@@ -24,7 +24,7 @@ export function readConnectFile(file: string): Readonly<Record<string, GivenSett
   try {
     text = readFileSync(file === '-' ? 0 : file, 'utf8');
   } catch (error) {
-    throw usageFailure(`The file cannot be read: ${(error as Error).message}`);
+    throw usageFailure(`Cannot read the file: ${(error as Error).message}`);
   }
   return parseConnectFile(text, file);
 }
@@ -36,11 +36,11 @@ export function parseConnectFile(text: string, file: string): Readonly<Record<st
     const others = Object.keys(content).filter((name) => name !== 'connectors');
     if (others.length > 0)
       throw usageFailure(
-        `${file}: "${others[0]}" stands beside "connectors:", and means nothing there.`,
-        'How to reach the brokers is said by --brokers and the other options, or a profile.',
+        `${file}: unknown top-level key "${others[0]}". Only "connectors:" is allowed.`,
+        'Specify the broker connection with --brokers and the related options, or with a profile.',
       );
     const none = Object.entries(content.connectors).find(([, settings]) => !isObject(settings));
-    if (none !== undefined) throw usageFailure(`${file}: connector ${none[0]} has no settings below it.`);
+    if (none !== undefined) throw usageFailure(`${file}: connector ${none[0]} has no config.`);
     return content.connectors as Record<string, GivenSettings>;
   }
   const config = isObject(content) && isObject(content.config) ? content.config : content;
@@ -49,8 +49,8 @@ export function parseConnectFile(text: string, file: string): Readonly<Record<st
     return { [name ?? (file === '-' ? 'connector' : parsePath(file).name)]: config };
   }
   throw usageFailure(
-    `${file} has no "connectors:" with their names below it.`,
-    'For example: connectors: { archive: { connector.class: files, topics: clicks, folder: ./archive } }',
+    `${file} has no "connectors:" section.`,
+    'For example: connectors: { archive: { connector.class: files, topics: clicks, directory: ./archive } }',
   );
 }
 
@@ -70,7 +70,7 @@ function yaml(text: string, file: string): unknown {
       uniqueKeys: !text.trimStart().startsWith('{'),
     });
   } catch (error) {
-    throw usageFailure(`${file} is no YAML: ${(error as Error).message}`);
+    throw usageFailure(`${file} is not valid YAML: ${(error as Error).message}`);
   }
 }
 

@@ -4,12 +4,12 @@ import { test } from 'node:test';
 
 const MAIN = new URL('../main.ts', import.meta.url).pathname;
 
-void test('each setting that is wrong has a line of its own', () => {
+void test('prints each config error on its own line', () => {
   const input = 'connectors: { a: { connector.class: file }, b: { connector.class: files, topics: clicks } }';
   const { status, stderr } = spawnSync(process.execPath, [MAIN, 'connect', 'run', '-', '--check'], {
     encoding: 'utf8',
     input,
   });
   assert.equal(status, 2);
-  assert.match(stderr, /^moldau: a: "connector.class" .*\nmoldau: b: "folder" is missing.*\n$/);
+  assert.match(stderr, /^moldau: a: "connector.class" .*\nmoldau: b: "directory" is missing.*\n$/);
 });

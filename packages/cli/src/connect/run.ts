@@ -13,12 +13,12 @@ export function addConnectRun(parent: Command): void {
   clientCommand(parent, 'run')
     .argument('<file>', 'YAML, JSON or .properties; - for standard input')
     .description(
-      'Run the connectors of a file until Ctrl-C. Other processes that run the same file share the work.',
+      'Run the connectors of a file until Ctrl-C. Processes that run the same file share the work.',
     )
-    .option('--check', 'only say whether the settings are right')
+    .option('--check', 'validate the configs and exit')
     .addHelpText(
       'after',
-      '\nA file:\n  connectors:\n    archive: { connector.class: files, topics: clicks, folder: ./archive }\n\nExample:\n  moldau connect run shop.yaml',
+      '\nA file:\n  connectors:\n    archive: { connector.class: files, topics: clicks, directory: ' + './archive }\n\nExample:\n  moldau connect run shop.yaml',
     )
     .action(
       runs<{ check?: boolean }>(async (context, options, file: string) => {
@@ -35,7 +35,7 @@ export function addConnectRun(parent: Command): void {
           // them again.
           await checkConnectors({ ...settings, ...(options.check === true ? {} : { tell: () => {} }) });
           if (options.check === true) {
-            context.note(`${file}: all settings are right.`);
+            context.note(`${file}: all configs are valid.`);
             return EXIT.ok;
           }
           running = await runConnectors({ ...settings, kafka: await context.kafka() });
@@ -45,7 +45,7 @@ export function addConnectRun(parent: Command): void {
           return EXIT.usage;
         }
         context.note(
-          `Running ${running.status.map(({ name }) => name).join(', ')}. Ctrl-C ends, and keeps what was read.`,
+          `Running ${running.status.map(({ name }) => name).join(', ')}. Press Ctrl-C to save progress and stop.`,
         );
         await Promise.race([running.ended(), aborted(context.signal)]);
         const failed = running.status.some(({ state }) => state === 'failed');

@@ -7,6 +7,7 @@ import type { Address } from '@moldau/runtime';
 import { aborted } from '../command/aborted.ts';
 import { clientCommand, runs } from '../command/client-command.ts';
 import { usageFailure } from '../command/command-failure.ts';
+import { otherName } from '../command/other-name.ts';
 import { parseAddress } from '../values/address.ts';
 import { countFrom, gather, gatherPairs } from '../values/count.ts';
 
@@ -30,16 +31,17 @@ interface ServeOptions {
 
 export function addConnectServe(parent: Command): void {
   clientCommand(parent, 'serve')
-    .description("Run a worker until Ctrl-C: connectors come and go over Kafka Connect's REST interface.")
+    .description('Run a worker until Ctrl-C. Connectors are managed through the Kafka Connect REST API.')
     .option(
       '--listen <host:port>',
-      'address of the REST API; any address but loopback requires --rest-login-file',
+      'address of the REST API; any address but loopback requires --rest-credentials-file',
       parseAddress,
       { host: '127.0.0.1', port: 8083 },
     )
-    .option('--rest-cert <file>', 'it speaks HTTPS, with this certificate (PEM)')
-    .option('--rest-key <file>', 'and this key')
-    .option('--rest-login-file <file>', 'it asks for the log-in that is in this file, as user:password')
+    .option('--rest-cert <file>', 'serve HTTPS with this certificate (PEM)')
+    .option('--rest-key <file>', 'private key for --rest-cert (PEM)')
+    .addOption(otherName('--rest-login-file', 'restCredentialsFile', String))
+.option('--rest-credentials-file <file>', 'require basic authentication with the user:password in this file')
     .option('--allow-anonymous', 'permit a non-loopback listener without authentication')
     .option('--allow-host <name>', 'another name to accept in the Host header; may be repeated', gather)
     .option(
@@ -53,20 +55,20 @@ export function addConnectServe(parent: Command): void {
       'a directory or file that ${file:...} and ${directory:...} may read; may be repeated',
       gather,
     )
-    .option('--advertised <host:port>', 'how the other workers reach it (default: where it listens)')
-    .option('--group <name>', 'workers of one group share their connectors', 'connect-cluster')
-    .option('--topics <prefix>', 'how the names of its three topics begin: PREFIX-configs, …', 'connect')
+    .option('--advertised <host:port>', 'the address that other workers connect to (default: the listen address)')
+    .option('--group <name>', 'the worker group; its workers share their connectors', 'connect-cluster')
+    .option('--topics <prefix>', 'prefix of the three internal topics: PREFIX-configs, PREFIX-offsets and PREFIX-status', 'connect')
     .option(
       '--replication-factor <n>',
-      "of those topics, when they are made (default: the broker's)",
+      'replication factor for creating the internal topics (default: the broker\'s)',
       countFrom(1),
     )
     .option(
       '--converter <name=value>',
-      'for connectors that name none, such as value.converter=string; may be repeated',
+      'default converter config, such as value.converter=string; may be repeated',
       gatherPairs,
     )
-    .option('--plugin <file>', 'a module with a connector of your own; may be repeated', gather)
+    .option('--plugin <file>', 'a module that exports a custom connector; may be repeated', gather)
     .action(
       runs<ServeOptions>(async (context, options) => {
         const { serveConnectors, loadConnector, SettingsError } = await import('@moldau/connect');
@@ -79,7 +81,7 @@ export function addConnectServe(parent: Command): void {
         );
         const { topics, advertised, replicationFactor, restCert, restKey, restLoginFile } = options;
         if ((restCert === undefined) !== (restKey === undefined))
-          throw usageFailure('--rest-cert and --rest-key belong together.');
+          throw usageFailure('--rest-cert and --rest-key must be used together.');
         const login = restLoginFile === undefined ? undefined : loginIn(restLoginFile);
         await using worker = await serveConnectors({
           kafka: await context.kafka(),
@@ -123,6 +125,6 @@ function read(file: string): string {
 
 function loginIn(file: string): { readonly user: string; readonly password: string } {
   const found = /^([^:]+):(.+)$/.exec(read(file).trim());
-  if (found === null) throw usageFailure(`${file} has to be one line: user:password.`);
+  if (found === null) throw usageFailure(`${file} must contain one line of the form user:password.`);
   return { user: found[1]!, password: found[2]! };
 }

@@ -19,7 +19,7 @@ interface Status {
 
 export function addConnectStatus(parent: Command): void {
   workerCommand(parent, 'status [connectors...]')
-    .description('Show connectors and their tasks: all, or those named.')
+    .description('Show the state of the named connectors (default: all) and their tasks.')
     .action(
       runs<WorkerOptions>(async (context, options, names: readonly string[]) => {
         const client = new WorkerClient(options, context.signal);
@@ -33,7 +33,7 @@ export function addConnectStatus(parent: Command): void {
           data: all,
           tables: [
             {
-              columns: [{ head: 'connector', shrinkTo: 20 }, 'type', 'task', 'state', 'worker', 'trouble'],
+              columns: [{ head: 'connector', shrinkTo: 20 }, 'type', 'task', 'state', 'worker', 'error'],
               rows: all.flatMap(({ name, type, connector, tasks }) => [
                 [name, type, '', connector.state, connector.worker_id, firstLine(connector)],
                 ...tasks.map((task) => ['', '', task.id, task.state, task.worker_id, firstLine(task)]),

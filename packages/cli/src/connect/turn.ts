@@ -16,25 +16,25 @@ interface Turn {
 
 const TURNS = {
   pause: {
-    doc: 'Pause connectors; others do not get their work.',
+    doc: 'Pause connectors. Their work is not reassigned.',
     method: 'PUT',
     path: '/pause',
     done: 'paused',
   },
-  resume: { doc: 'Let connectors go on.', method: 'PUT', path: '/resume', done: 'resumed' },
+  resume: { doc: 'Resume paused or stopped connectors.', method: 'PUT', path: '/resume', done: 'resumed' },
   stop: {
-    doc: 'Stop connectors: they have no tasks, and their offsets can be changed.',
+    doc: 'Stop connectors and shut down their tasks, so that their offsets can be changed.',
     method: 'PUT',
     path: '/stop',
     done: 'stopped',
   },
   restart: {
-    doc: 'Restart connectors with all of their tasks.',
+    doc: 'Restart connectors and all their tasks.',
     method: 'POST',
     path: '/restart?includeTasks=true',
     done: 'restarted',
   },
-  delete: { doc: 'Delete connectors. What they brought stays.', method: 'DELETE', path: '', done: 'deleted' },
+  delete: { doc: 'Delete connectors. Data that they have written is kept.', method: 'DELETE', path: '', done: 'deleted' },
 } as const satisfies Readonly<Record<string, Turn>>;
 
 export function addConnectTurn(parent: Command, name: keyof typeof TURNS): void {

@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { test } from 'node:test';
 import { WorkerClient } from './worker-client.ts';
 
-void test('finds a worker with or without http:// in front, and logs in as the address says', async (t) => {
+void test('accepts a worker URL with or without a scheme, and sends the credentials in the URL', async (t) => {
   const server = createServer(({ url, headers }, response) =>
     response.end(JSON.stringify([url, headers.authorization?.replace('Basic ', '')])),
   ).listen(0, '127.0.0.1');

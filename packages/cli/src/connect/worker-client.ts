@@ -15,7 +15,7 @@ const TIMEOUT_MS = 90_000;
 export function workerCommand(parent: Command, nameAndArguments: string): Command {
   return localCommand(parent, nameAndArguments).option(
     '-w, --worker <url>',
-    'where a worker answers, as https://user:password@host:port if need be (also: MOLDAU_CONNECT_WORKER)',
+    'worker URL, with credentials if needed: https://user:password@host:port (env: MOLDAU_CONNECT_WORKER)',
     process.env.MOLDAU_CONNECT_WORKER ?? 'http://127.0.0.1:8083',
   );
 }
@@ -56,13 +56,13 @@ export class WorkerClient {
       this.#signal.throwIfAborted();
       throw new CommandFailure(
         EXIT.unreachable,
-        `No worker answers at ${this.#url}.`,
-        'Start one with "moldau connect serve", or say where it is with --worker.',
+        `Cannot reach a worker at ${this.#url}.`,
+        'Start one with "moldau connect serve", or pass its URL with --worker.',
       );
     }
     const text = await answer.text();
     if (answer.ok) return text === '' ? undefined : JSON.parse(text);
-    const message = messageIn(text) ?? `${this.#url} answers ${answer.status}`;
+    const message = messageIn(text) ?? `${this.#url} responded with HTTP status ${answer.status}`;
     throw answer.status === 404 ? notFound(message) : new CommandFailure(EXIT.failed, message);
   }
 }

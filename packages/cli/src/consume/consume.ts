@@ -39,43 +39,43 @@ export interface ConsumeOptions {
 export function addConsume(parent: Command): void {
   clientCommand(parent, 'consume <topics...>')
     .description(
-      'Read records of topics, by name or pattern (orders-*). Goes on with what comes until Ctrl-C, or ends with --exit or --count.',
+      'Read records from topics, given by name or pattern (orders-*). Runs until Ctrl-C, unless ' + '--exit or --count is used.',
     )
     .option(
-      '--from <where>',
-      'earliest, latest, an offset, a time (2026-11-24T10:00, -2h) (default: latest; with --exit: earliest; a group goes on where it has committed)',
+      '--from <position>',
+      'earliest, latest, an offset or a time (2026-11-24T10:00, -2h) (default: latest, or earliest ' + 'with --exit; a group resumes from its committed offsets)',
     )
-    .option('--last <n>', 'begin so many records before the end of each partition', countFrom(1))
+    .option('--last <n>', 'start this many records before the end of each partition', countFrom(1))
     .option('-P, --partition <list>', 'only these partitions, such as 0,3-5', parseNumbers)
     .addOption(otherName('-p', 'partition', parseNumbers))
-    .option('-e, --exit', 'end where the topics end now')
-    .option('-n, --count <n>', 'end after so many records', countFrom(1))
-    .option('-g, --group <group>', 'read as a member of this group, and commit')
-    .option('-f, --format <template>', 'such as "%t-%p @%o %k: %s\\n"; see below')
+    .option('-e, --exit', 'exit at the current end of the topics')
+    .option('-n, --count <n>', 'exit after this many records', countFrom(1))
+    .option('-g, --group <group>', 'consume as a member of this group and commit offsets')
+    .option('-f, --format <template>', 'output template, such as "%t-%p @%o %k: %s\\n"; see below')
     .option(
       '--filter <condition>',
-      'only records for which it holds: key=o-1, value~error, header.a=1, json.total>100; may be repeated',
+      'print only matching records: key=o-1, value~error, header.a=1, json.total>100; may be repeated',
       gather,
     )
     .addOption(
-      new Option('--isolation <level>', 'whether records of open and aborted transactions are read')
+      new Option('--isolation <level>', 'read_uncommitted also returns records of open and aborted transactions')
         .choices(['read_committed', 'read_uncommitted'])
         .default('read_committed'),
     )
     .addHelpText(
       'after',
-      '\nA terminal shows place, time, key and value; a pipe or file gets the values alone, a line each: -f "%k %s\\n" adds keys.\n' +
+      '\nOn a terminal, each record is shown with its position, time and key. A pipe or file gets one value per line; -f "%k %s\\n" adds keys.\n' +
         '\nTemplates: %t topic  %p partition  %o offset  %k key  %s value  %h headers  %T timestamp  %K %S sizes  %%\n' +
         '           %{time}  %{header:NAME}  %{json:a.b}  %{key:hex}  %{value:hex}  %{value:base64}  \\n  \\t\n' +
-        '-o json writes lines that "moldau produce -F json" takes back without loss.',
+        '-o json writes lossless JSON lines that "moldau produce -F json" can read.',
     )
     .action(
       runs<ConsumeOptions>(async (context, options, topics: string[]) => {
         if (options.from !== undefined && options.last !== undefined)
-          throw usageFailure('--from and --last exclude each other.');
+          throw usageFailure('--from and --last cannot be used together.');
         if (options.group !== undefined && (options.partition !== undefined || options.last !== undefined)) {
           throw usageFailure(
-            'A group decides itself which partitions it reads, and where: leave out --partition and --last.',
+            '--partition and --last cannot be used with --group, because the group assigns partitions and ' + 'tracks offsets.',
           );
         }
         return consume(context, options, topics);
@@ -162,7 +162,7 @@ async function open(
   if (chosen.length === 0)
     throw notFound(
       `${names.join(', ')} has no such partition.`,
-      '"moldau topics describe" shows those there are.',
+      '"moldau topics describe" lists the partitions.',
     );
   const place = parseStart(options.from ?? (options.exit === true ? 'earliest' : 'latest'), Date.now());
   const list = async (at: 'earliest' | 'latest' | { time: number }): Promise<readonly number[]> => {
@@ -179,8 +179,8 @@ async function open(
     const patterns = given.map((text) => (isPattern(text) ? patternOf(text) : text));
     if (place.at === 'offset')
       throw usageFailure(
-        'A group has an offset of its own for each partition, and begins there.',
-        `To move it: moldau groups seek ${options.group} --to offset:${place.offset}; then leave out --from.`,
+        '--from cannot be an offset with --group, because a group starts at its committed offsets.',
+        `Run "moldau groups seek ${options.group} --to offset:${place.offset}", then consume without --from.`,
       );
     const from = place.at === 'time' ? { time: place.time } : place.at === 'latest' ? 'latest' : 'earliest';
     return {

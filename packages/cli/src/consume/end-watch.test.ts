@@ -21,7 +21,7 @@ class Reader {
   }
 }
 
-test('it is over when every partition was read to where it ended', () => {
+test('finishes when every partition reaches its end offset', () => {
   const reader = new Reader();
   const watch = new EndWatch(reader, ENDS, true);
   reader.positions.set(0, 5).set(1, undefined);
@@ -32,25 +32,25 @@ test('it is over when every partition was read to where it ended', () => {
   assert.equal(watch.isOver(60_001), true);
 });
 
-test('a member that has no partitions yet, or not all, waits for them; what does not come belongs to others', () => {
+test('a group member with a partial assignment waits for more partitions, then finishes', () => {
   const reader = new Reader();
   const watch = new EndWatch(reader, ENDS, true);
-  assert.equal(watch.isOver(0), false, 'it has joined, and was given nothing so far');
+  assert.equal(watch.isOver(0), false, 'joined, but nothing is assigned yet');
   reader.positions.set(0, 2);
   assert.equal(watch.isOver(2_900), false);
   reader.positions.set(0, 5);
-  assert.equal(watch.isOver(3_000), false, 'the other one may still come');
+  assert.equal(watch.isOver(3_000), false, 'the other partition may still be assigned');
   assert.equal(watch.isOver(5_900), false);
   assert.equal(watch.isOver(6_000), true);
 });
 
-test('a member that is not in its group waits, however long', () => {
+test('does not finish while the member is still joining', () => {
   const reader = new Reader();
   reader.status = { state: 'joining' };
   assert.equal(new EndWatch(reader, ENDS, true).isOver(60_000), false);
 });
 
-test('without a group nothing is over before the partitions are known', () => {
+test('without a group, does not finish before partitions are assigned', () => {
   const watch = new EndWatch(new Reader(), ENDS, false);
   assert.equal(watch.isOver(0), false);
   assert.equal(watch.isOver(60_000), false);

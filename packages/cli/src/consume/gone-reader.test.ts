@@ -12,10 +12,10 @@ const hasGnuTail = ((): boolean => {
   }
 })();
 
-test('a program that waits is told that its reader has gone', { skip: !hasGnuTail }, async () => {
+test('aborts the signal when the reader closes the pipe while the program is idle', { skip: !hasGnuTail }, async () => {
   const program = `
-    import { watchReader } from ${JSON.stringify(join(import.meta.dirname, 'gone-reader.ts'))};
-    const reader = watchReader();
+    import { watchStdoutPipe } from ${JSON.stringify(join(import.meta.dirname, 'pipe-watch.ts'))};
+const reader = watchStdoutPipe();
     const wait = setInterval(() => {}, 1000);
     reader.signal.addEventListener('abort', () => { clearInterval(wait); process.stderr.write('gone'); });
     process.stdout.write('waits\\n');`;

@@ -23,13 +23,13 @@ const partition = (number: number, start: number, end: number) => ({
   end,
 });
 
-test('markers at the end and gaps of compaction are no records', async () => {
+test('does not count transaction markers or compaction gaps as records', async () => {
   const { read } = reader([0, 1, 2, 3, 5], [0, 40, 41, 90], [7]);
   const partitions = [partition(0, 0, 9), partition(1, 0, 100), partition(2, 5, 8)];
   assert.deepEqual(await startsOfLast(partitions, 3, read), [2, 40, 5]);
 });
 
-test('records without gaps are found at the first look, nothing at none', async () => {
+test('needs one read for a partition without gaps and none for an empty partition', async () => {
   const source = reader([0, 1, 2, 3, 4, 5], []);
   assert.deepEqual(await startsOfLast([partition(0, 0, 6), partition(1, 9, 9)], 2, source.read), [4, 9]);
   assert.equal(source.asked, 1);

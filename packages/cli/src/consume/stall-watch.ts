@@ -36,7 +36,7 @@ export function watchStalls(
     } else if (now - Math.max(well, lastRecords) >= patience) givenUp.abort(status.error);
     else if (!told && now - well >= QUIET_MS) {
       told = true;
-      note(`Trying again, Ctrl-C ends: ${status.why}`);
+      note(`Retrying, press Ctrl-C to stop: ${status.why}`);
     }
   }, LOOK_EVERY_MS);
   return {

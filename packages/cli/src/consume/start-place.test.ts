@@ -4,16 +4,16 @@ import { parseStart, startOffset } from './start-place.ts';
 
 const NOW = 1_764_000_000_000;
 
-test('where to begin', () => {
+test('parses keywords, offsets and times', () => {
   assert.deepEqual(parseStart('earliest', NOW), { at: 'earliest' });
   assert.deepEqual(parseStart('100', NOW), { at: 'offset', offset: 100 });
   assert.deepEqual(parseStart('offset:17640000000000', NOW), { at: 'offset', offset: 17_640_000_000_000 });
   assert.deepEqual(parseStart('1764000000000', NOW), { at: 'time', time: NOW });
   assert.deepEqual(parseStart('-5m', NOW), { at: 'time', time: NOW - 300_000 });
-  assert.throws(() => parseStart('first', NOW), /no place to begin/);
+  assert.throws(() => parseStart('first', NOW), /not a valid start position/);
 });
 
-test('the offset is within what there is', () => {
+test('clamps the start offset to the partition\'s range', () => {
   const ends = { start: 10, end: 20, fromTime: undefined };
   assert.equal(startOffset({ at: 'earliest' }, ends), 10);
   assert.equal(startOffset({ at: 'latest' }, ends), 20);

@@ -19,8 +19,8 @@ export function parseStart(text: string, now: number): StartPlace {
   const time = momentOf(text.replace(/^time:/, ''), now);
   if (time !== undefined) return { at: 'time', time };
   throw usageFailure(
-    `"${text}" is no place to begin.`,
-    `Known are earliest, latest, an offset (100, offset:100), and times: ${MOMENT_FORMS}.`,
+    `"${text}" is not a valid start position.`,
+    `Use earliest, latest, an offset (100, offset:100) or a time: ${MOMENT_FORMS}.`,
   );
 }
 

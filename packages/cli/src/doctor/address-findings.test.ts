@@ -5,20 +5,20 @@ import { advertisedFinding, sharedAddressFindings } from './address-findings.ts'
 const verdict = (host: string, bootstrap: readonly string[]): string =>
   advertisedFinding({ id: 1, host, port: 9092 }, bootstrap).verdict;
 
-test('advertised addresses that cannot work', () => {
+test('flags advertised addresses that clients cannot reach', () => {
   assert.equal(verdict('0.0.0.0', ['localhost']), 'failure');
   assert.equal(verdict('localhost', ['kafka.example']), 'failure');
   assert.equal(verdict('127.0.0.1', ['10.0.0.5', 'kafka.example']), 'failure');
   assert.equal(verdict('kafka', ['localhost']), 'warning');
 });
 
-test('advertised addresses that can', () => {
+test('accepts advertised addresses that clients can reach', () => {
   assert.equal(verdict('localhost', ['127.0.0.1']), 'ok');
   assert.equal(verdict('kafka.example', ['localhost']), 'ok');
   assert.equal(verdict('kafka', ['kafka']), 'ok');
 });
 
-test('brokers behind one address', () => {
+test('flags brokers that advertise the same address', () => {
   const [found] = sharedAddressFindings([
     { id: 1, host: 'lb', port: 9092 },
     { id: 2, host: 'lb', port: 9092 },

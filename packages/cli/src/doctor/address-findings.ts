@@ -15,7 +15,7 @@ export interface BrokerAddress {
 }
 
 const ADVICE =
-  'Set advertised.listeners of the broker to an address that its clients can reach, and restart it.';
+  'Set the broker\'s advertised.listeners to an address that clients can reach, and restart it.';
 
 /** @param bootstrap the hosts of the bootstrap servers */
 export function advertisedFinding(broker: BrokerAddress, bootstrap: readonly string[]): Finding {
@@ -25,25 +25,25 @@ export function advertisedFinding(broker: BrokerAddress, bootstrap: readonly str
   if (host === '0.0.0.0' || host === '::') {
     return failure(
       check,
-      `it advertises ${address}, which is no address that anybody can connect to`,
+      `advertises the wildcard address ${address}, which clients cannot connect to`,
       ADVICE,
     );
   }
   if (isLoopback(host) && bootstrap.every((each) => !isLoopback(each))) {
     return failure(
       check,
-      `it advertises ${address}: this machine itself, though it was reached at ${bootstrap.join(', ')}`,
-      `The client will look for it on the wrong machine. ${ADVICE}`,
+      `advertises the loopback address ${address}, but was reached at ${bootstrap.join(', ')}`,
+      `Clients will connect to their own machine instead of the broker. ${ADVICE}`,
     );
   }
   if (!isLoopback(host) && bootstrap.every(isLoopback) && isPrivateName(host)) {
     return warning(
       check,
-      `it advertises ${address}, a name that may be known only inside its own network (a container's?)`,
-      `If it does not resolve below: add a second listener for clients outside. ${ADVICE}`,
+      `advertises ${address}, which may resolve only inside its own network, such as a container network`,
+      `If the DNS check below fails, add a second listener for external clients. ${ADVICE}`,
     );
   }
-  return ok(check, `it advertises ${address}`);
+  return ok(check, `advertises ${address}`);
 }
 
 /** Reports brokers that advertise the same address, so that requests for one reach the other. */
@@ -53,9 +53,9 @@ export function sharedAddressFindings(brokers: readonly BrokerAddress[]): readon
     .filter(([, same]) => same.length > 1)
     .map(([address, same]) =>
       failure(
-        'addresses of brokers',
+        'broker addresses',
         `brokers ${same.map(({ id }) => id).join(', ')} all advertise ${address}`,
-        'Each broker needs an advertised address of its own: a load balancer is good for bootstrap only.',
+        'Each broker needs its own advertised address. A load balancer works only for bootstrapping.',
       ),
     );
 }

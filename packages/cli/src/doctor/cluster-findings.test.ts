@@ -17,7 +17,7 @@ const topic = (name: string, ...partitions: ReturnType<typeof partition>[]) => (
   partitions,
 });
 
-test('partitions without a leader, and replicas that are behind', () => {
+test('reports leaderless and under-replicated partitions', () => {
   const found = partitionFindings([
     topic('a', partition(0, 1, [1, 2]), partition(1, -1, [])),
     topic('b', partition(0, 1, [1])),
@@ -34,22 +34,22 @@ test('partitions without a leader, and replicas that are behind', () => {
   );
 });
 
-test('partitions whose files are damaged', () => {
+test('reports offline partitions', () => {
   const found = partitionFindings([
     topic('a', { ...partition(0, 1, [1, 2]), offline: [1] }, partition(1, 1, [1, 2])),
   ]);
   const storage = found.find(({ check }) => check === 'storage');
   assert.equal(storage?.verdict, 'failure');
-  assert.match(storage.detail, /^1 partition out of service, files are missing or damaged: a-0$/);
+  assert.match(storage.detail, /^1 partition offline because of missing or corrupt files: a-0$/);
 });
 
-test('records from the future are told', () => {
+test('reports record timestamps in the future', () => {
   assert.equal(clockFinding(undefined, 0).verdict, 'ok');
   assert.equal(clockFinding({ topic: 'a', timestamp: 50_000 }, 0).verdict, 'ok');
   assert.match(clockFinding({ topic: 'a', timestamp: 3_600_000 }, 0).detail, /3600 s from the future/);
 });
 
-test('a disk that is full, but not a store that tells of no end', () => {
+test('reports a full disk, but not storage of unknown size', () => {
   const verdicts = (usableBytes: number) =>
     spaceFindings(1, [{ path: '/data', usableBytes }]).map(({ verdict }) => verdict);
   assert.deepEqual([0, -1, 1e9].map(verdicts), [['failure'], [], []]);

@@ -25,22 +25,22 @@ export function partitionFindings(topics: readonly TopicInfo[]): readonly Findin
       failure(
         'leaders',
         `${leaderless.length} of ${all.length} partitions have no leader: ${named(leaderless)}`,
-        'Their brokers are down: start them. Nothing can be read or written there meanwhile.',
+        'Start their brokers. Until then, these partitions cannot be read or written.',
       ),
     );
   } else
     found.push(
       ok(
         'leaders',
-        `${countOf(all.length, 'partition')} of ${countOf(topics.length, 'topic')}, each has one`,
+        `all ${countOf(all.length, 'partition')} of ${countOf(topics.length, 'topic')} have a leader`,
       ),
     );
   if (offline.length > 0) {
     found.push(
       failure(
         'storage',
-        `${countOf(offline.length, 'partition')} out of service, files are missing or damaged: ${named(offline)}`,
-        'The log of the broker says which files. Restore them; or stop the broker and see what can be saved: "moldau doctor --data <folder>".',
+        `${countOf(offline.length, 'partition')} offline because of missing or corrupt files: ${named(offline)}`,
+        'The broker log names the files. Restore them, or stop the broker and run "moldau doctor ' + '--data <dir>" to see what can be recovered.',
       ),
     );
   }
@@ -49,7 +49,7 @@ export function partitionFindings(topics: readonly TopicInfo[]): readonly Findin
       warning(
         'replicas',
         `${behind.length} partitions have replicas that are not in sync: ${named(behind)}`,
-        'A broker is down or slow: "moldau brokers list" shows which are there.',
+        'A broker is down or slow. "moldau brokers list" shows the live brokers.',
       ),
     );
   }
@@ -99,7 +99,7 @@ export function spaceFindings(
       failure(
         'space',
         `the disk of broker ${broker} is full: less than ${LEAST_FREE_MB} MB are free for ${path}`,
-        'Free space outside that folder, or enlarge the volume. Until then records may be refused.',
+        'Free up space outside that directory, or enlarge the volume. Until then, writes may be rejected.',
       ),
     );
 }
@@ -115,6 +115,6 @@ export function clockFinding(
   return warning(
     'clocks',
     `a record in ${newest.topic} is ${Math.round(ahead / 1000)} s from the future (${new Date(newest.timestamp).toISOString()})`,
-    'The clock here is behind, or that of a producer ahead: set both by NTP. Such records outlive retention.ms.',
+    'This machine\'s clock is slow or a producer\'s clock is fast. Synchronize both with NTP. Such ' + 'records outlive retention.ms.',
   );
 }

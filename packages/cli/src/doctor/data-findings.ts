@@ -28,13 +28,13 @@ export async function dataFindings(folder: string, giveUp: readonly string[]): P
     throw new CommandFailure(
       EXIT.notFound,
       `${data} has no partition ${unknown.join(', ')}.`,
-      'A partition is named by its topic and number: topic-0.',
+      'Specify a partition as TOPIC-NUMBER, such as orders-0.',
     );
   const whole = partitions.length - damaged.length;
   const findings = damaged.map((partition) => partitionFinding(partition, data));
   if (whole > 0 || damaged.length === 0)
     findings.unshift(
-      ok('data folder', `${countOf(whole, 'partition')} of ${data} whole, every batch was read`),
+      ok('data directory', `${countOf(whole, 'partition')} intact in ${data}, every batch was verified`),
     );
   return findings;
 }
@@ -53,12 +53,12 @@ export function partitionFinding(damaged: DamagedPartition, data: string): Findi
   if (givenUp)
     return warning(
       partition,
-      `in service again; ${losses}`,
-      `What was wrong: ${why}. Files that were replaced are in ${data}/logs/quarantine.`,
+      `back online; ${losses}`,
+      `Cause: ${why}. The replaced files are in ${data}/logs/quarantine.`,
     );
   return failure(
     partition,
     `${losses}: ${why}`,
-    `Restore its files from a backup if there is one, then keep what is whole: moldau doctor --data ${data} --give-up ${partition}`,
+    'Restore its files from a backup if you have one. Then keep the intact records with: moldau ' + `doctor --data ${data} --repair ${partition} --accept-data-loss`,
   );
 }

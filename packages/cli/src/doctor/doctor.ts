@@ -4,7 +4,7 @@
 //   bootstrap addresses ──DNS, TCP, TLS, first request──> authentication, metadata
 //     ──> advertised addresses ──same steps──> partitions, storage, reads, clocks
 
-import type { Command } from 'commander';
+import { Option, type Command } from 'commander';
 import type { BrokerInfo, TopicInfo } from '@moldau/client/cluster/cluster.ts';
 import { explain, usageFailure } from '../command/command-failure.ts';
 import { clientCommand, runs, type CommandContext } from '../command/client-command.ts';
@@ -28,31 +28,37 @@ const CLOCK_PARTITIONS = 100;
 
 interface DoctorOptions {
   readonly data?: string;
-  readonly giveUp?: readonly string[];
+  readonly repair?: readonly string[];
+readonly acceptDataLoss?: boolean;
+/** The former spelling of --repair with --accept-data-loss. */
+readonly giveUp?: readonly string[];
 }
 
 export function addDoctor(parent: Command): void {
   clientCommand(parent, 'doctor')
     .description(
-      'Check the way to every broker (address, DNS, TCP, TLS, log-in) and the cluster (leaders, storage writes, reads, clocks, versions), or with --data the files of a stopped broker. Each finding says what to do. Ends with 1 where something is wrong.',
+      'Check the connection to every broker (address, DNS, TCP, TLS, authentication) and the cluster ' + '(leaders, writes, reads, clocks, versions). With --data, check the files of a stopped broker ' + 'instead. Each finding includes advice. Exits with 1 if a check fails.',
     )
     .option(
-      '--data <folder>',
-      "read every record batch in a stopped broker's data folder instead, and say which offsets are lost",
+      '--data <dir>',
+      'verify every record batch in a stopped broker\'s data directory and report lost offsets',
     )
-    .option(
-      '--give-up <partition>',
-      'with --data: put this partition (topic-0; all: each that is damaged) back into service without its lost offsets; the damaged files go to quarantine/; may be repeated',
+    .addOption(new Option('--give-up <partition>').argParser(gather).hideHelp())
+.option('--accept-data-loss', 'confirm that --repair permanently discards the unreadable records')
+.option('--repair <partition>',
+      'with --data: bring this partition (such as orders-0, or "all") back online without its lost ' + 'offsets and move the corrupt files to quarantine/; may be repeated',
       gather,
     )
     .action(
-      runs<DoctorOptions>(async (context, { data, giveUp = [] }) => {
-        if (data === undefined && giveUp.length > 0)
-          throw usageFailure('--give-up needs --data <folder>.', 'The broker has to be stopped.');
+      runs<DoctorOptions>(async (context, { data, repair = [], acceptDataLoss, giveUp = [] }) => {
+if (repair.length > 0 && acceptDataLoss !== true) throw usageFailure('--repair discards unreadable records.', 'Add --accept-data-loss to confirm.');
+const toRepair = [...repair, ...giveUp];
+if (data === undefined && toRepair.length > 0)
+          throw usageFailure('--repair requires --data <dir>.', 'The broker must be stopped.');
         const findings =
           data === undefined
             ? await examine(context)
-            : await (await import('./data-findings.ts')).dataFindings(data, giveUp);
+            : await (await import('./data-findings.ts')).dataFindings(data, toRepair);
         await context.output.show(viewOf(findings, context.terminal));
         return findings.some(({ verdict }) => verdict === 'failure') ? EXIT.failed : EXIT.ok;
       }),
@@ -62,14 +68,14 @@ export function addDoctor(parent: Command): void {
 async function examine(context: CommandContext): Promise<readonly Finding[]> {
   const { brokers, source, tls, sasl, timeout } = context.connection;
   const step = Math.min(timeout, STEP_TIMEOUT_MS);
-  const security = `${tls === undefined ? 'no TLS' : 'TLS'}, ${sasl === undefined ? 'no log-in' : logIn(sasl)}`;
-  const findings: Finding[] = [ok('settings', `${brokers.join(', ')} from ${source}; ${security}`)];
+  const security = `${tls === undefined ? 'no TLS' : 'TLS'}, ${sasl === undefined ? 'no SASL' : logIn(sasl)}`;
+  const findings: Finding[] = [ok('config', `${brokers.join(', ')} from ${source}; ${security}`)];
   const bootstrap = brokers.map(split);
   const probes = await Promise.all(bootstrap.map(({ host, port }) => probeAddress(host, port, tls, step)));
   for (const probe of probes) findings.push(...probe.findings);
   const blocked = findings.some(({ check, verdict }) => verdict === 'failure' && check.startsWith('TLS'));
   if (blocked || !probes.some(({ answers }) => answers)) {
-    return [...findings, skipped('cluster', 'no broker could be asked')];
+    return [...findings, skipped('cluster', 'no broker is reachable')];
   }
   return [...findings, ...(await examineCluster(context, bootstrap, step))];
 }
@@ -88,7 +94,7 @@ async function examineCluster(
   const { sasl, tls } = context.connection;
   let topics: readonly TopicInfo[];
   let brokers: readonly BrokerInfo[];
-  const check = sasl === undefined ? 'metadata' : 'log-in and metadata';
+  const check = sasl === undefined ? 'metadata' : 'authentication and metadata';
   try {
     const cluster = await context.cluster();
     topics = await cluster.allTopics(context.call);
@@ -103,7 +109,7 @@ async function examineCluster(
     const { message, hint } = explain(error);
     const closed =
       sasl === undefined
-        ? 'If the broker wants a log-in, give --sasl and --sasl-user.'
+        ? 'If the broker requires authentication, pass --sasl and --sasl-user.'
         : 'Check --sasl, --sasl-user and the password.';
     return [failure(check, message, hint ?? closed)];
   }
@@ -162,7 +168,7 @@ async function clocks(context: CommandContext, topics: readonly TopicInfo[]): Pr
   } catch (error) {
     const { code, message } = explain(error);
     const older = code === 'UNSUPPORTED_BY_BROKER';
-    return skipped('clocks', older ? 'brokers tell which record is the latest from Kafka 3.0 on' : message);
+    return skipped('clocks', older ? 'this check requires Kafka 3.0 or newer' : message);
   }
 }
 
@@ -170,7 +176,7 @@ async function versions(context: CommandContext): Promise<readonly Finding[]> {
   try {
     const features = await (await context.admin()).cluster.features(context.call);
     const text = features.map(({ name, level }) => `${name} ${level}`).join(', ');
-    return [ok('versions', text === '' ? 'no features: a Kafka that keeps its metadata in ZooKeeper' : text)];
+    return [ok('versions', text === '' ? 'no features reported: a ZooKeeper-based Kafka' : text)];
   } catch (error) {
     return [skipped('versions', explain(error).message)];
   }
@@ -205,7 +211,7 @@ function viewOf(findings: readonly Finding[], terminal: Terminal): View {
   const count = (verdict: Verdict): number => findings.filter((each) => each.verdict === verdict).length;
   const [failures, warnings] = [count('failure'), count('warning')];
   const clean =
-    count('skipped') === 0 ? 'Everything is well.' : 'No problem found, but some checks were skipped.';
-  const summary = failures + warnings === 0 ? clean : `${failures} wrong, ${warnings} to look at.`;
+    count('skipped') === 0 ? 'All checks passed.' : 'No problem found, but some checks were skipped.';
+  const summary = failures + warnings === 0 ? clean : `${failures} failed, ${warnings} with warnings.`;
   return { data: findings, tables: [[...lines, '', summary].join('\n')] };
 }

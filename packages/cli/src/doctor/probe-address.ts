@@ -54,7 +54,7 @@ export async function probeAddress(
     }
     const answer = await firstAnswer(socket, timeout);
     if (answer === 'kafka') {
-      findings.push(ok(`Kafka at ${where}`, 'it answers'));
+      findings.push(ok(`Kafka at ${where}`, 'responds'));
       return { findings, answers: true };
     }
     findings.push(await noKafka(host, port, where, tls, answer, timeout));
@@ -75,7 +75,7 @@ async function dnsFinding(host: string): Promise<Finding> {
     return failure(
       check,
       `the name cannot be resolved (${code ?? 'no reason given'})`,
-      'Check the spelling. If a broker advertises it, the name is known only inside its network: change advertised.listeners there, or add it to the hosts file here.',
+      'Check the spelling. If a broker advertises this name, it resolves only inside the broker\'s ' + 'network. Change advertised.listeners, or add the name to this machine\'s hosts file.',
     );
   }
 }
@@ -104,23 +104,23 @@ function openTcp(host: string, port: number, timeout: number): Promise<Opened<So
           : warning(
               check,
               detail,
-              'That is slow: one of the addresses of this name may not answer (IPv6?), or the way there is long.',
+              'The connection is slow. One of the host\'s addresses (IPv6?) may not respond, or the network ' + 'latency is high.',
             );
       resolve({ finding, socket });
     });
     socket.once('timeout', () =>
       fail(
-        `no answer within ${timeout} ms`,
-        'A firewall drops the packets, or the machine is off. Is the port open on the way there?',
+        `no response within ${timeout} ms`,
+        'A firewall drops the packets, or the machine is down. Check that the port is open.',
       ),
     );
     socket.on('error', (error: NodeJS.ErrnoException) => {
       if (error.code === 'ECONNREFUSED')
         fail(
-          'refused: nothing listens there',
-          'Is the broker running, and is this its port? Does it listen on this address (listeners), not on localhost only?',
+          'connection refused: nothing is listening',
+          'Check that the broker is running on this port, and that its listeners config includes this ' + 'address and not only localhost.',
         );
-      else fail(error.message, 'Check the address, and the network between here and there.');
+      else fail(error.message, 'Check the address and the network path.');
     });
   });
 }
@@ -145,17 +145,17 @@ function openTls(
     const fail = (detail: string, advice: string): void =>
       resolve({ findings: [failure(check, detail, advice)], socket: undefined });
     secure.once('timeout', () =>
-      fail('the handshake does not end', 'The port may not speak TLS: try without --tls.'),
+      fail('the handshake timed out', 'The port may not use TLS. Try without --tls.'),
     );
     secure.once('close', () =>
       fail(
         'the broker closed the connection during the handshake',
-        'It may want a certificate of the client: give --tls-cert and --tls-key.',
+        'The broker may require a client certificate. Pass --tls-cert and --tls-key.',
       ),
     );
     secure.on('error', (error: NodeJS.ErrnoException) => {
       if (/wrong version number|packet length too long/i.test(error.message)) {
-        fail('the port does not speak TLS', 'Leave out --tls, or take the port of its TLS listener.');
+        fail('the port does not speak TLS', 'Omit --tls, or use the port of the TLS listener.');
       } else fail(error.message, 'Check --tls-ca, --tls-cert and --tls-key.');
     });
     secure.once('secureConnect', () => {
@@ -179,8 +179,8 @@ function certificateFindings(secure: TLSSocket, check: string, tls: TlsSettings)
     found.push(
       warning(
         check,
-        `${protocol}; the certificate would be refused: ${problem}`,
-        'It is taken only because of --tls-insecure.',
+        `${protocol}; the certificate would be rejected: ${problem}`,
+        'It is accepted only because of --tls-insecure.',
       ),
     );
   } else found.push(failure(check, certificateProblem(problem), certificateAdvice(problem)));
@@ -189,12 +189,12 @@ function certificateFindings(secure: TLSSocket, check: string, tls: TlsSettings)
     found.push(
       failure(
         `${check}: clock`,
-        `the certificate is valid from ${new Date(from).toISOString()} on, which is not yet`,
-        'The clock of this machine is behind: set it (NTP).',
+        `the certificate is not valid until ${new Date(from).toISOString()}`,
+        'This machine\'s clock is slow. Synchronize it with NTP.',
       ),
     );
   else if (days >= 0 && days < SOON_DAYS)
-    found.push(warning(`${check}: end`, `the certificate ends in ${countOf(days, 'day')}`, 'Renew it.'));
+    found.push(warning(`${check}: expiry`, `the certificate expires in ${countOf(days, 'day')}`, 'Renew it.'));
   return found;
 }
 
@@ -203,27 +203,27 @@ function certificateFindings(secure: TLSSocket, check: string, tls: TlsSettings)
  */
 function certificateProblem(code: string): string {
   const what = /SELF_SIGNED/.test(code)
-    ? 'it, or the CA that signed it, is not trusted here'
+    ? 'the certificate or its CA is not trusted'
     : /UNABLE_TO_(?:GET|VERIFY)/.test(code)
-      ? 'the CA that signed it is not known here'
+      ? 'its CA is unknown'
       : /ALTNAME/.test(code)
-        ? 'it is for another name'
+        ? 'it was issued for a different host name'
         : /EXPIRED/.test(code)
           ? 'it has expired'
           : undefined;
   return what === undefined
-    ? `the certificate is refused: ${code}`
-    : `the certificate is refused: ${what} (${code})`;
+    ? `the certificate is rejected: ${code}`
+    : `the certificate is rejected: ${what} (${code})`;
 }
 
 function certificateAdvice(problem: string): string {
   if (/SELF_SIGNED|UNABLE_TO_(?:GET|VERIFY)/.test(problem))
-    return 'Name the CA that signed it with --tls-ca.';
+    return 'Pass the CA certificate with --tls-ca.';
   if (/ALTNAME/.test(problem))
-    return 'The certificate is for another name: connect by that name, or name it with --tls-server-name.';
+    return 'Connect with the host name in the certificate, or pass that name with --tls-server-name.';
   if (/EXPIRED/.test(problem))
-    return 'Renew it on the broker. If it is not over, the clock of this machine is wrong.';
-  return 'Check --tls-ca and the certificate of the broker.';
+    return 'Renew the broker\'s certificate. If it should still be valid, check this machine\'s clock.';
+  return 'Check --tls-ca and the broker\'s certificate.';
 }
 
 type Answer = 'kafka' | 'tls' | 'http' | 'closed' | 'silent' | 'other';
@@ -264,43 +264,43 @@ async function noKafka(
   if (answer === 'http')
     return failure(
       check,
-      'it answers in HTTP',
-      'This is a web server, not a broker: take the port of the broker.',
+      'responds with HTTP',
+      'This is a web server, not a broker. Use the broker\'s port.',
     );
   if (tls === undefined && (answer === 'tls' || (await speaksTls(host, port, timeout)))) {
     return failure(
       check,
       'the port speaks TLS',
-      'Add --tls, and --tls-ca if the broker has a CA of its own.',
+      'Add --tls, and --tls-ca if the broker uses a private CA.',
     );
   }
   if (answer === 'closed') return closedFinding(check, tls);
   if (answer === 'silent')
     return failure(
       check,
-      `no answer within ${timeout} ms`,
-      'Something listens there, but it does not answer as a broker: is the port right? Is the broker starting, or overloaded?',
+      `no response within ${timeout} ms`,
+      'Something is listening, but it does not respond to Kafka requests. Check the port, and ' + 'whether the broker is starting or overloaded.',
     );
-  return failure(check, 'what answers does not speak the protocol of Kafka', 'Take the port of the broker.');
+  return failure(check, 'the response is not in the Kafka protocol', 'Use the broker\'s port.');
 }
 
 function closedFinding(check: string, tls: TlsSettings | undefined): Finding {
-  const what = 'the connection is closed at the first request';
+  const what = 'the connection was closed after the first request';
   if (tls === undefined)
-    return failure(check, what, 'It may be no broker, or one that wants TLS: try --tls.');
+    return failure(check, what, 'This may not be a broker, or it may require TLS. Try --tls.');
   // With TLS 1.3, a broker rejects a client certificate only after the handshake has completed.
   const certificate =
     tls.cert === undefined
-      ? 'The broker asks for a client certificate: give --tls-cert and --tls-key.'
-      : 'The broker does not trust this client certificate: take one (--tls-cert, --tls-key) that is signed by a CA it knows.';
-  return failure(check, what, `${certificate} Or it is no broker.`);
+      ? 'The broker requires a client certificate. Pass --tls-cert and --tls-key.'
+      : 'The broker does not trust this client certificate. Use one (--tls-cert, --tls-key) signed by ' + 'a CA that the broker trusts.';
+  return failure(check, what, `${certificate} Otherwise, this may not be a broker.`);
 }
 
 function plainFinding(where: string): Finding {
   return failure(
     `TLS with ${where}`,
     'the port speaks Kafka without TLS',
-    'Leave out --tls, or take the port of its TLS listener.',
+    'Omit --tls, or use the port of the TLS listener.',
   );
 }
 

@@ -8,7 +8,7 @@ import { noSuchGroup } from './no-such-group.ts';
 
 export function addGroupsDelete(parent: Command): void {
   destructive(clientCommand(parent, 'delete <groups...>'))
-    .description('Delete groups without members, and their committed offsets.')
+    .description('Delete empty groups and their committed offsets.')
     .action(
       runs(async (context, _options, names: string[]) => {
         const admin = await context.admin();
@@ -16,7 +16,7 @@ export function addGroupsDelete(parent: Command): void {
           const all = await admin.groups.list(context.call);
           const existing = names.filter((name) => all.some(({ group }) => group === name));
           if (existing.length === 0) throw noSuchGroup(...names);
-          return `${namesText('group', existing)} will be deleted with committed offsets.`;
+          return `${namesText('group', existing)} will be deleted, including committed offsets.`;
         });
         const results = await admin.groups.delete(names, context.call);
         const { done, exitCode } = succeeded(context, results, (name) => `group ${name}`);

@@ -45,7 +45,7 @@ export function addGroupsDescribe(parent: Command): void {
                 clientHost,
                 partitionsText(assignment),
               ]),
-              empty: 'It has no members.',
+              empty: 'The group has no members.',
             },
           ]),
         });

@@ -9,7 +9,7 @@ import { offsetsText } from './offsets-file.ts';
 export function addGroupsExport(parent: Command): void {
   clientCommand(parent, 'export <group>')
     .description(
-      "Write a group's committed offsets as lines of topic,partition,offset: moldau groups seek GROUP --to file:FILE takes them back.",
+      'Print a group\'s committed offsets as topic,partition,offset lines. Restore them with: moldau ' + 'groups seek GROUP --to file:FILE',
     )
     .action(
       runs(async (context, _options, group: string) => {
@@ -17,8 +17,8 @@ export function addGroupsExport(parent: Command): void {
         const { offsets } = await (await context.admin()).groups.export(group, call);
         if (offsets.length === 0)
           throw notFound(
-            `Group ${group} has committed nothing.`,
-            '"moldau groups list" shows the groups there are.',
+            `Group ${group} has no committed offsets.`,
+            '"moldau groups list" lists the groups.',
           );
         const sorted = offsets.toSorted((a, b) =>
           a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1,

@@ -31,16 +31,16 @@ const CLEAR = '\u001b[2J\u001b[H';
 
 export function addGroupsLag(parent: Command): void {
   clientCommand(parent, 'lag [groups...]')
-    .description('Show how far groups are behind (default: all that have committed something).')
-    .option('-w, --watch', 'look again and again, until Ctrl-C')
+    .description('Show the lag of the named groups (default: all groups with committed offsets).')
+    .option('-w, --watch', 'keep refreshing until Ctrl-C')
     .option(
       '--interval <duration>',
-      `with --watch: time between two looks (default: ${DEFAULT_INTERVAL_MS / 1000}s)`,
+      `with --watch: refresh interval (default: ${DEFAULT_INTERVAL_MS / 1000}s)`,
       parseDuration,
     )
-    .option('--rounds <n>', 'with --watch: end after so many looks', countFrom(1))
+    .option('--rounds <n>', 'with --watch: exit after this many refreshes', countFrom(1))
     .option('-t, --topic <name>', 'only this topic; may be repeated', gatherList)
-    .option('--max <n>', 'end with 6 where a group is further behind than this', countFrom(0))
+    .option('--max <n>', 'exit with 6 if a group\'s total lag exceeds this', countFrom(0))
     .action(
       runs<LagOptions>(async (context, options, names: string[]) => {
         const admin = await context.admin();
@@ -62,7 +62,7 @@ function judged(context: CommandContext, lags: readonly GroupLag[], max: number)
     .map(({ topic, partition }) => `${topic}-${partition}`);
   if (unknown.length === 0) return EXIT.ok;
   context.note(
-    `${namesText('partition', [...new Set(unknown)])} could not be asked: the lag there is not known.`,
+    `${namesText('partition', [...new Set(unknown)])} could not be queried, so the lag is unknown.`,
   );
   return EXIT.partly;
 }
@@ -130,7 +130,7 @@ async function watch(
     if (output.format === 'json')
       void output.write(`${JSON.stringify({ at: new Date(now.at).toISOString(), groups: view.data })}\n`);
     else {
-      const title = `${terminal.style('dim', new Date(now.at).toISOString())}  every ${interval / 1000} s, Ctrl-C ends\n`;
+      const title = `${terminal.style('dim', new Date(now.at).toISOString())}  every ${interval / 1000} s, press ` + 'Ctrl-C to stop\n';
       const text = title + (await renderView(view, output.format, terminal));
       void output.write(terminal.interactive ? HOME_AND_CLEAR_BELOW + onScreen(text) : `${text}\n`);
     }
@@ -147,7 +147,7 @@ function onScreen(text: string): string {
   const room = (process.stdout.rows ?? Number.MAX_SAFE_INTEGER) - 2;
   const lines = text.split('\n');
   if (lines.length <= room) return text;
-  return `${lines.slice(0, room).join('\n')}\n… and ${lines.length - room} lines more: name groups, or topics with --topic\n`;
+  return `${lines.slice(0, room).join('\n')}\n… and ${lines.length - room} more lines. Filter by group ` + 'name or with --topic.\n';
 }
 
 function viewOf(lags: readonly GroupLag[], before: Look | undefined, at = 0): View {
@@ -195,7 +195,7 @@ function viewOf(lags: readonly GroupLag[], before: Look | undefined, at = 0): Vi
           ...(before === undefined ? [] : [{ head: 'read/s', align: 'right' as const }]),
         ],
         rows,
-        empty: 'No group has committed anything.',
+        empty: 'No group has committed offsets.',
       },
       ...(rows.length > 1 ? [`Total lag: ${countText(total)}`] : []),
     ],

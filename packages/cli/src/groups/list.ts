@@ -6,8 +6,8 @@ import { gatherList } from '../values/count.ts';
 
 export function addGroupsList(parent: Command): void {
   clientCommand(parent, 'list')
-    .option('-s, --state <state>', 'only those in this state (Stable, Empty, …); may be repeated', gatherList)
-    .option('-q, --quiet', 'names only')
+    .option('-s, --state <state>', 'only groups in this state (Stable, Empty, …); may be repeated', gatherList)
+    .option('-q, --quiet', 'print names only')
     .action(
       runs<{ state?: readonly string[]; quiet?: boolean }>(async (context, options) => {
         const admin = await context.admin();

@@ -3,5 +3,5 @@
 import { notFound, type CommandFailure } from '../command/command-failure.ts';
 
 export function noSuchGroup(...groups: readonly string[]): CommandFailure {
-  return notFound(`There is no group ${groups.join(', ')}.`, '"moldau groups list" shows those there are.');
+  return notFound(`There is no group ${groups.join(', ')}.`, '"moldau groups list" lists the groups.');
 }

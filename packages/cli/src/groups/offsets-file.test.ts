@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { offsetsText, parseOffsets } from './offsets-file.ts';
 
-test('what is exported is read again; comments and quotes are taken', () => {
+test('round-trips exported offsets and accepts comments and quotes', () => {
   const offsets = [
     { topic: 'orders', partition: 0, offset: 12 },
     { topic: 'a.b-c', partition: 3, offset: 0 },
@@ -13,7 +13,7 @@ test('what is exported is read again; comments and quotes are taken', () => {
   ]);
 });
 
-test('a wrong line is named', () => {
+test('reports the number of an invalid line', () => {
   assert.throws(
     () => parseOffsets('orders,0,1\norders,0,x', 'f.csv'),
     /f.csv, line 2: "orders,0,x" is not topic,partition,offset/,

@@ -26,6 +26,6 @@ export function parseOffsets(text: string, file: string): readonly FileOffset[] 
     }
     offsets.push({ topic: match[1]!, partition, offset });
   }
-  if (offsets.length === 0) throw usageFailure(`${file} has no offsets: lines are topic,partition,offset.`);
+  if (offsets.length === 0) throw usageFailure(`${file} has no offsets. Expected lines of the form topic,partition,offset.`);
   return offsets;
 }

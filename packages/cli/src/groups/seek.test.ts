@@ -5,7 +5,7 @@ import { parseTarget } from './seek.ts';
 const NOW = 1_764_000_000_000;
 const target = (text: string): unknown => parseTarget(text, NOW, () => 'orders,0,7\n');
 
-test('where a group can go', () => {
+test('parses every form of seek target', () => {
   assert.equal(target('earliest'), 'earliest');
   assert.deepEqual(target('offset:100'), { offset: 100 });
   assert.deepEqual(target('shift:-5'), { shift: -5 });
@@ -14,7 +14,7 @@ test('where a group can go', () => {
   assert.deepEqual(target('file:x.csv'), { offsets: [{ topic: 'orders', partition: 0, offset: 7 }] });
 });
 
-test('where it cannot', () => {
+test('rejects invalid seek targets', () => {
   for (const text of ['', 'begin', 'offset:-1', 'shift:x', '12'])
-    assert.throws(() => target(text), /no place to go to/, text);
+    assert.throws(() => target(text), /not a valid seek target/, text);
 });

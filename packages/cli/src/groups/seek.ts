@@ -19,18 +19,18 @@ interface SeekOptions {
 export function addGroupsSeek(parent: Command): void {
   destructive(clientCommand(parent, 'seek <group>'))
     .description(
-      "Move a group's committed offsets, or where a share group begins. Its members must have been stopped before.",
+      'Reset a group\'s committed offsets, or a share group\'s start offsets. Stop its members first.',
     )
     .requiredOption(
-      '--to <where>',
-      'earliest, latest, a time (2026-11-24T10:00, -2h), an offset (offset:100), so many records on or back (shift:-100), a file (file:offsets.csv)',
+      '--to <position>',
+      'earliest, latest, a time (2026-11-24T10:00, -2h), an offset (offset:100), a relative shift ' + '(shift:-100) or a file (file:offsets.csv)',
     )
     .option(
       '-t, --topic <name>',
       'only this topic, or one partition of it (orders:3); may be repeated',
       gatherList,
     )
-    .option('--dry-run', 'only show what would be done')
+    .option('--dry-run', 'show the new offsets without committing them')
     .action(
       runs<SeekOptions>(async (context, options, group: string) => {
         const target = parseTarget(options.to, Date.now(), (file) => readFileSync(file, 'utf8'));
@@ -40,10 +40,10 @@ export function addGroupsSeek(parent: Command): void {
         const plan = await admin.groups
           .seek(group, target, { ...call, dryRun: true })
           .catch(async (error: unknown) => {
-            if (topics !== undefined || !/committed nothing/.test((error as Error).message)) throw error;
+            if (topics !== undefined || !/no committed offsets/.test((error as Error).message)) throw error;
             const groups = await admin.groups.list(context.call);
             if (!groups.some((each) => each.group === group)) throw noSuchGroup(group);
-            throw usageFailure(`Group ${group} has committed nothing.`, 'Name the topics with --topic.');
+            throw usageFailure(`Group ${group} has no committed offsets.`, 'Specify the topics with --topic.');
           });
         const dryRun = options.dryRun === true;
         let steps = plan;
@@ -61,7 +61,7 @@ export function addGroupsSeek(parent: Command): void {
                 { head: 'topic', shrinkTo: 20 },
                 'partition',
                 { head: 'from', align: 'right' },
-                { head: dryRun ? 'would go to' : 'to', align: 'right' },
+                { head: dryRun ? 'would move to' : 'to', align: 'right' },
                 { head: 'by', align: 'right' },
               ],
               rows: steps.map(({ topic, partition, from, to }) => [
@@ -71,7 +71,7 @@ export function addGroupsSeek(parent: Command): void {
                 to,
                 from === undefined ? null : signed(to - from),
               ]),
-              empty: `Group ${group} has committed nothing: name topics with --topic.`,
+              empty: `Group ${group} has no committed offsets. Specify the topics with --topic.`,
             },
           ],
         });
@@ -96,7 +96,7 @@ export function parseTarget(text: string, now: number, readFile: (path: string) 
     } catch (error) {
       throw (error as NodeJS.ErrnoException).code === undefined
         ? error
-        : usageFailure(`The file cannot be read: ${(error as Error).message}`);
+        : usageFailure(`Cannot read the file: ${(error as Error).message}`);
     }
   }
   if ((kind === 'offset' && /^\d+$/.test(rest!)) || (kind === 'shift' && /^[-+]?\d+$/.test(rest!))) {
@@ -106,7 +106,7 @@ export function parseTarget(text: string, now: number, readFile: (path: string) 
   const time = momentOf(kind === 'time' ? rest! : text, now);
   if (time !== undefined) return { time };
   throw usageFailure(
-    `"${text}" is no place to go to.`,
-    `Known are earliest, latest, offset:100, shift:-100, file:offsets.csv, and times: ${MOMENT_FORMS}.`,
+    `"${text}" is not a valid seek target.`,
+    `Use earliest, latest, offset:100, shift:-100, file:offsets.csv or a time: ${MOMENT_FORMS}.`,
   );
 }

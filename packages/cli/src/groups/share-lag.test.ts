@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { shareLag } from './share-lag.ts';
 
-test('a share group beside others: where it begins and ends, and what it has left between', () => {
+test('maps a share group\'s start offset, end offset and lag to the consumer group shape', () => {
   const at = (topic: string, partition: number, startOffset: number, lag: number | undefined) => ({
     topic,
     partition,

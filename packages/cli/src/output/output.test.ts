@@ -29,7 +29,7 @@ function outputTo(reader: Reader): Output {
   return new Output(reader, terminal, 'table');
 }
 
-test('text and bytes come out in their order, in few writes, whatever their sizes', async () => {
+test('writes text and bytes of any size in order, in few writes', async () => {
   const reader = new Reader();
   const output = outputTo(reader);
   const pieces = [
@@ -47,11 +47,11 @@ test('text and bytes come out in their order, in few writes, whatever their size
   assert.ok(reader.written.length < 12);
 });
 
-test('a slow reader holds the writer back until it has room', async () => {
+test('blocks the writer until a slow stream drains', async () => {
   const reader = new Reader();
   const output = outputTo(reader);
   reader.hasRoom = false;
-  assert.equal(output.write('a'), undefined, 'gathered, not written');
+  assert.equal(output.write('a'), undefined, 'buffered, not written');
   let free = false;
   const flushed = output.flush().then(() => (free = true));
   assert.notEqual(output.write('b'), undefined);

@@ -4,7 +4,7 @@ import { progressLine } from './progress.ts';
 
 const half = { label: 'produce', done: 500_000, elapsed: 10_000 };
 
-test('a bar where the end is known: by the count, or by what was read of a file', () => {
+test('shows a bar if the total or the completed fraction is known', () => {
   assert.equal(
     progressLine({ ...half, total: 1_000_000 }),
     'produce  [██████████░░░░░░░░░░]  50%  500,000 of 1,000,000  50,000/s  10 s left',
@@ -15,7 +15,7 @@ test('a bar where the end is known: by the count, or by what was read of a file'
   );
 });
 
-test('no bar where nobody knows the end', () => {
+test('shows no bar if the total is unknown', () => {
   assert.equal(
     progressLine({ ...half, total: undefined, more: { text: '1 MB' } }),
     'produce  500,000  50,000/s  1 MB',

@@ -10,14 +10,14 @@ const TABLE = {
   ],
 };
 
-test('columns are as wide as they have to be, numbers to the right', () => {
+test('sizes columns to their content and right-aligns numbers', () => {
   assert.equal(
     renderTable(TABLE),
     'TOPIC                      N  ID\norders-eu-west-1-retry     5   x\na                       1000   -\n',
   );
 });
 
-test('names give way in the middle where the terminal is too narrow, and no line is wider', () => {
+test('truncates names in the middle to fit a narrow terminal', () => {
   const lines = renderTable(TABLE, { width: 22 }).trimEnd().split('\n');
   assert.ok(
     lines.every((line) => line.length <= 22),
@@ -26,7 +26,7 @@ test('names give way in the middle where the terminal is too narrow, and no line
   assert.match(lines[1]!, /^order.*….*etry +5 +x$/);
 });
 
-test('wide characters count twice', () => {
+test('counts wide characters as two columns', () => {
   assert.equal(shorten('한국어토픽이름', 8), '한국…름');
   assert.equal(
     renderTable({
@@ -40,6 +40,6 @@ test('wide characters count twice', () => {
   );
 });
 
-test('what comes from elsewhere does not move the cursor', () => {
+test('escapes control characters', () => {
   assert.equal(visible('a\u001b[2Jb\nc'), 'a\\x1b[2Jb\\nc');
 });

@@ -133,7 +133,7 @@ function cellText(cell: Cell): string {
  * Escapes control characters, such as `\x1b`, so that text from a broker or a record cannot move the cursor.
  */
 export function visible(text: string): string {
-  // oxlint-disable-next-line no-control-regex -- they are what is looked for.
+  // oxlint-disable-next-line no-control-regex -- matching control characters is the purpose.
   return text.replace(/[\u0000-\u001f\u007f-\u009f]/g, (character) => {
     if (character === '\n') return '\\n';
     if (character === '\t') return '\\t';

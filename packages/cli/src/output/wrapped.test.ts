@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { wrapped } from './wrapped.ts';
 
-test('lines are broken between words, and indented', () => {
+test('wraps at word boundaries and indents each line', () => {
   assert.equal(wrapped('one two  three\nfour', 9, '  '), '  one two\n  three\n  four');
   assert.equal(wrapped('averylongword and', 5), 'averylongword\nand');
 });

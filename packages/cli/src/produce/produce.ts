@@ -20,38 +20,38 @@ interface ProduceOptions extends CommonOptions, SendingOptions {
 export function addProduce(parent: Command): void {
   clientCommand(parent, 'produce [topic] [files...]')
     .description(
-      'Send records to a topic, from files or standard input: every line is the value of one record, or what --format and --key-separator say. ' +
-        'Without a topic each JSON line names its own; a first name that ends in .json or .jsonl is a file of such lines.',
+      'Produce records to a topic from files or standard input. By default, each line is the value of one record. ' +
+        'With -F json, the topic may be omitted if every line names one; a first argument that ends in .json or .jsonl is then read as a file.',
     )
     .addOption(
       new Option(
         '-F, --format <format>',
-        'lines; json: what consume -o json writes; files: each file is one value',
+        'lines: one value per line; json: the output of consume -o json; files: one value per file',
       )
         .choices([...PRODUCE_FORMATS])
         .default('lines'),
     )
-    .option('-K, --key-separator <text>', 'lines are key, this, value; such as :')
-    .option('-k, --key <key>', 'the key of all records that have none')
-    .option('-H, --header <name=value>', 'a header for all records; may be repeated', gather)
-    .option('-p, --partition <n>', 'the partition of all records', countFrom(0))
-    .option('--ignore-partition', 'choose partitions by key, whatever the JSON lines say')
-    .option('--tombstones', 'an empty value is null, which deletes the key from a compacted topic')
-    .option('-n, --count <n>', 'end after so many records', countFrom(1))
-    .option('--rate <n>', 'at most so many records a second', countFrom(1))
+    .option('-K, --key-separator <text>', 'split each line into key and value at this separator, such as :')
+    .option('-k, --key <key>', 'default key for records that have none')
+    .option('-H, --header <name=value>', 'add a header to every record; may be repeated', gather)
+    .option('-p, --partition <n>', 'produce all records to this partition', countFrom(0))
+    .option('--ignore-partition', 'ignore the partitions in JSON lines and partition by key')
+    .option('--tombstones', 'send an empty value as null, which deletes the key from a compacted topic')
+    .option('-n, --count <n>', 'exit after this many records', countFrom(1))
+    .option('--rate <n>', 'maximum records per second', countFrom(1))
     .addOption(
-      new Option('-z, --compression <codec>', 'how batches are compressed')
+      new Option('-z, --compression <codec>', 'compression codec')
         .choices(['none', 'gzip', 'snappy', 'lz4', 'zstd'])
         .default('none'),
     )
     .addOption(
-      new Option('--acks <acks>', 'who must have a record: all, 1 (the leader), 0 (nobody)')
+      new Option('--acks <acks>', 'required acknowledgements: all, 1 (leader only) or 0 (none)')
         .choices(['all', '1', '0'])
         .default('all'),
     )
-    .option('--skip-bad-lines', 'pass over lines that are no record')
-    .option('-v, --verbose', 'print where each record was stored')
-    .option('-q, --quiet', 'do not say how many were sent')
+    .option('--skip-bad-lines', 'skip lines that cannot be parsed')
+    .option('-v, --verbose', 'print the partition and offset of each record')
+    .option('-q, --quiet', 'do not print the summary')
     .addHelpText(
       'after',
       '\nExamples:\n' +
@@ -81,7 +81,7 @@ export function topicAndFiles(
   if (format === 'json' && first !== undefined && NAME_OF_A_FILE.test(first))
     return { topic: undefined, files: [first, ...others] };
   if (first === undefined && format !== 'json')
-    throw usageFailure('Which topic? Name it; only lines of JSON (-F json) name their own.');
+    throw usageFailure('No topic was specified. It can be omitted only with -F json.');
   return { topic: first, files: others };
 }
 
@@ -101,7 +101,7 @@ async function produce(
     // The topic's max.message.bytes limits the record size.
     maxRequestSize: MAX_LINE_BYTES,
   });
-  if (files.length === 0 && process.stdin.isTTY) context.note('One record a line; Ctrl-D ends.');
+  if (files.length === 0 && process.stdin.isTTY) context.note('Enter one record per line. Press Ctrl-D to finish.');
   const started = performance.now();
   const { stored, bytes, failure } = await new RecordSending(context, options, producer, files).run(topic);
   if (options.quiet !== true || failure !== undefined)

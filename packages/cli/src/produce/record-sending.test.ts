@@ -10,7 +10,7 @@ import { RecordSending } from './record-sending.ts';
 const folder = mkdtempSync(join(tmpdir(), 'moldau-sending-'));
 after(() => rmSync(folder, { recursive: true }));
 
-test('whoever ends it while the broker stores nothing waits for the producer to close, not for each record, and is told what is left', async () => {
+test('on interrupt with an unresponsive broker, waits only for the producer to close and reports the unsent records', async () => {
   const file = join(folder, 'many');
   // More records than may be in flight, so the sender is blocked when the interrupt arrives.
   writeFileSync(file, 'x\n'.repeat(50_000));

@@ -149,7 +149,7 @@ export class RecordSending {
     if (topic === undefined)
       throw usageFailure(
         `${this.#source.where(place)} names no topic.`,
-        'Name one on the command line, or a "topic" in every line.',
+        'Pass a topic on the command line, or include "topic" in every line.',
       );
     const size = (record.key?.length ?? 0) + (record.value?.length ?? 0);
     const held = this.#window.add(this.#producer.send(topic, this.#formed(record)), size, place);
@@ -202,7 +202,7 @@ function formOf(options: SendingOptions): (record: RecordInput) => ToSend {
 function headersOf(given: readonly string[]): readonly HeaderBytes[] {
   return given.map((text) => {
     const at = text.indexOf('=');
-    if (at < 0) throw usageFailure(`The header "${text}" has not the form name=value.`);
+    if (at < 0) throw usageFailure(`The header "${text}" is not of the form name=value.`);
     return [text.slice(0, at), bytesOf(text.slice(at + 1))] as const;
   });
 }

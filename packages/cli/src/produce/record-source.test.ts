@@ -37,25 +37,25 @@ async function read(format: ProduceFormat, files: readonly string[]): Promise<st
   return found.map((each) => each.replace(`${folder}/`, ''));
 }
 
-test('places are named by file and line, however many files there are', async () => {
+test('reports the file and line number across several files', async () => {
   const files = [file('a', '1\n2\n'), file('none', ''), file('b', '3')];
   assert.deepEqual(await read('lines', files), ['a, line 1: 1', 'a, line 2: 2', 'b, line 1: 3']);
   assert.deepEqual(await read('files', files), ['a: 1\n2\n', 'none: ', 'b: 3']);
 });
 
-test('blank lines among JSON are counted and passed over; what is no UTF-8 is refused, not changed', async () => {
+test('skips but counts blank JSON lines, and rejects invalid UTF-8', async () => {
   const lines = Buffer.concat([
     Buffer.from('\uFEFF{"value":"1"}\n \n{"value":"'),
     Buffer.from([0xe9]),
     Buffer.from('"}\n'),
   ]);
-  assert.deepEqual(await read('json', [file('c', lines)]), ['c, line 1: 1', 'c, line 3! it is no UTF-8']);
+  assert.deepEqual(await read('json', [file('c', lines)]), ['c, line 1: 1', 'c, line 3! invalid UTF-8']);
 });
 
-test('who gives a value instead of a file is told where values come from', () => {
+test('hints at standard input when a file does not exist', () => {
   assert.throws(() => totalBytes(['hello']), { hint: /echo hello \| moldau produce/ });
 });
 
-test('a folder is no file of records', () => {
-  assert.throws(() => totalBytes([folder]), /is a folder/);
+test('rejects a directory as input', () => {
+  assert.throws(() => totalBytes([folder]), /is a directory/);
 });

@@ -33,7 +33,7 @@ export interface SourceOptions {
 }
 
 /** The hint for a user who passes a value instead of a file name. */
-const VALUE_HINT = 'A value comes from standard input: echo hello | moldau produce TOPIC';
+const VALUE_HINT = 'To send a value, use standard input: echo hello | moldau produce TOPIC';
 
 /** Returns the total size of the files, or undefined for standard input and pipes. */
 export function totalBytes(files: readonly string[]): number | undefined {
@@ -41,7 +41,7 @@ export function totalBytes(files: readonly string[]): number | undefined {
   let sum = 0;
   for (const file of files) {
     const stats = file === '-' ? undefined : statOf(file);
-    if (stats?.isDirectory() === true) throw usageFailure(`${file} is a folder, not a file.`, VALUE_HINT);
+    if (stats?.isDirectory() === true) throw usageFailure(`${file} is a directory, not a file.`, VALUE_HINT);
     if (stats?.isFile() !== true) return undefined;
     sum += stats.size;
   }
@@ -59,7 +59,7 @@ function statOf(file: string): Stats {
 function unreadable(error: unknown): Error {
   const { code, message } = error as NodeJS.ErrnoException;
   const hint = code === 'ENOENT' ? VALUE_HINT : undefined;
-  return usageFailure(`The file cannot be read: ${message}`, hint);
+  return usageFailure(`Cannot read the file: ${message}`, hint);
 }
 
 export class RecordSource {
@@ -79,7 +79,7 @@ export class RecordSource {
       this.#parse = textLineParser(options);
     } else {
       if (files.length === 0)
-        throw usageFailure('--format files needs files: each becomes the value of one record.');
+        throw usageFailure('--format files requires at least one file. Each file becomes the value of one record.');
       this.#parse = textLineParser({ ...options, keySeparator: undefined, tombstones: false });
     }
   }
@@ -117,8 +117,8 @@ export class RecordSource {
       const where = this.where(place);
       if (onBadLine === undefined)
         throw usageFailure(
-          `${where} is no record: ${error.message}.`,
-          '--skip-bad-lines passes over such lines.',
+          `${where} is not a valid record: ${error.message}.`,
+          'Use --skip-bad-lines to skip invalid lines.',
         );
       onBadLine(where, error.message);
       return undefined;
@@ -163,7 +163,7 @@ async function whole(file: string): Promise<Buffer> {
 /** @throws LineError if the line is not valid UTF-8, because decoding it would change its bytes */
 function utf8(line: Buffer): string {
   const text = textOf(line);
-  if (text === undefined) throw new LineError('it is no UTF-8');
+  if (text === undefined) throw new LineError('invalid UTF-8');
   return text;
 }
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SendWindow } from './send-window.ts';
 
-test('what was sent is told; of failures the first sent is kept with its place, whichever comes first', async () => {
+test('reports successful sends, and the earliest failed send regardless of completion order', async () => {
   const sent: string[] = [];
   let told = 0;
   const window = new SendWindow<string>(
@@ -18,26 +18,26 @@ test('what was sent is told; of failures the first sent is kept with its place, 
   failLater!(new Error('first'));
   await window.idle();
   assert.deepEqual(sent, ['a', 'b']);
-  assert.equal(told, 1, 'only the first failure is told');
+  assert.equal(told, 1, 'onFailure is called only once');
   const failure = await window.failure();
   assert.equal(failure?.place, 11);
   assert.match(String(failure?.error), /first/);
 });
 
-test('a record that failed because of another one is not blamed', async () => {
+test('reports the send that caused a failure, not one that failed with it', async () => {
   const window = new SendWindow<string>(() => {});
   const culprit = new Error('no key');
   void window.add(Promise.reject(new Error('of the same batch', { cause: culprit })), 1, 1);
   void window.add(Promise.reject(culprit), 1, 2);
   await window.idle();
-  assert.deepEqual(await window.failure(), { place: 2, error: culprit });
+  assert.deepEqual(await window.failure(), { lineNumber: 2, error: culprit });
 });
 
-test('too many that wait hold the sender back until half of them are done', async () => {
+test('blocks the sender at the in-flight limit until half of the sends complete', async () => {
   await heldBack(1, 2000);
 });
 
-test('so do too many bytes', async () => {
+test('blocks the sender at the byte limit until half of the sends complete', async () => {
   await heldBack(5_000_000, 2);
 });
 

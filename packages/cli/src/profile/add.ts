@@ -11,10 +11,10 @@ import { profilesPath, readProfiles, writeProfiles } from './profile-store.ts';
 export function addProfileAdd(parent: Command): void {
   addConnectionOptions(localCommand(parent, 'add <name>'))
     .description(
-      'Add a profile, or replace the one of that name. The first becomes the one in use.\n' +
-        'A password is best left where it is: name an environment variable (--sasl-password-env) or a file (--sasl-password-file).',
+      'Add or replace a profile. The first profile becomes the default.\n' +
+        'To keep the password out of the profile, use --sasl-password-env or --sasl-password-file.',
     )
-    .option('--use', 'take it where no profile is named')
+    .option('--use', 'make this the default profile')
     .addHelpText(
       'after',
       '\nExample:\n  moldau profile add prod --brokers a:9093,b:9093 --tls --sasl scram-sha-512 --sasl-user me --sasl-password-env PROD_PASSWORD',
@@ -22,19 +22,19 @@ export function addProfileAdd(parent: Command): void {
     .action(
       runs<ConnectionOptions & { use?: boolean }>(async (context, options, name: string) => {
         if (!/^[\w.-]{1,100}$/.test(name))
-          throw usageFailure('A name of a profile has letters, digits, ".", "_" and "-" only.');
+          throw usageFailure('A profile name may contain only letters, digits, ".", "_" and "-".');
         const file = readProfiles();
         const used = options.use === true || file.use === undefined ? name : file.use;
         writeProfiles({ use: used, profiles: { ...file.profiles, [name]: profileOf(options) } });
         if (options.saslPassword !== undefined) {
           context.note(
-            `The password lies in ${profilesPath()} now, as text. --sasl-password-env or --sasl-password-file keep it out of there.`,
+            `The password is stored in plain text in ${profilesPath()}. Use --sasl-password-env or ` + '--sasl-password-file to avoid this.',
           );
         }
-        const use = used === name ? ', and is in use' : '';
+        const use = used === name ? ' and is the default' : '';
         await context.output.show({
           data: { profile: name, use: used, file: profilesPath() },
-          tables: [`Profile ${name} is in ${profilesPath()}${use}.`],
+          tables: [`Profile ${name} is saved in ${profilesPath()}${use}.`],
         });
       }),
     );

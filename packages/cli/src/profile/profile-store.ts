@@ -34,13 +34,13 @@ export function readProfiles(path: string = profilesPath()): ProfileFile {
     text = readFileSync(path, 'utf8');
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return { profiles: {} };
-    throw usageFailure(`The profiles cannot be read: ${(error as Error).message}`);
+    throw usageFailure(`Cannot read the profiles: ${(error as Error).message}`);
   }
   try {
     return checked(JSON.parse(text));
   } catch (error) {
     throw usageFailure(
-      `The profiles in ${path} are damaged: ${(error as Error).message}`,
+      `The profiles file ${path} is invalid: ${(error as Error).message}`,
       'Repair or remove the file.',
     );
   }
@@ -52,9 +52,9 @@ export function writeProfiles(file: ProfileFile, path: string = profilesPath()):
 }
 
 function checked(value: unknown): ProfileFile {
-  if (typeof value !== 'object' || value === null) throw new Error('it is no object');
+  if (typeof value !== 'object' || value === null) throw new Error('expected a JSON object');
   const { use, profiles } = value as { use?: unknown; profiles?: unknown };
-  if (use !== undefined && typeof use !== 'string') throw new Error('"use" is no name');
+  if (use !== undefined && typeof use !== 'string') throw new Error('"use" must be a string');
   if (typeof profiles !== 'object' || profiles === null) throw new Error('"profiles" is missing');
   const found: Record<string, Profile> = Object.create(null) as Record<string, Profile>;
   for (const [name, profile] of Object.entries(profiles as Record<string, Profile | null>)) {

@@ -10,11 +10,11 @@ export function addProfileRemove(parent: Command): void {
     runs(async ({ output }, _options, name: string) => {
       const { use, profiles } = readProfiles();
       if (profiles[name] === undefined) {
-        throw notFound(`There is no profile ${name}.`, '"moldau profile list" shows those there are.');
+        throw notFound(`There is no profile ${name}.`, '"moldau profile list" lists the profiles.');
       }
       const rest = Object.fromEntries(Object.entries(profiles).filter(([each]) => each !== name));
       writeProfiles(use === undefined || use === name ? { profiles: rest } : { use, profiles: rest });
-      await output.show({ data: { removed: name }, tables: [`Profile ${name} is gone.`] });
+      await output.show({ data: { removed: name }, tables: [`Profile ${name} was removed.`] });
     }),
   );
 }

@@ -8,15 +8,15 @@ import { readProfiles } from './profile-store.ts';
 
 export function addProfileShow(parent: Command): void {
   localCommand(parent, 'show [name]')
-    .description('Show a profile (default: the one in use), without its password.')
+    .description('Show the named profile, or the default profile, without its password.')
     .action(
       runs(async ({ output }, _options, named: string | undefined) => {
         const { use, profiles } = readProfiles();
         const name = named ?? use;
-        if (name === undefined) throw usageFailure('No profile is in use: name one.');
+        if (name === undefined) throw usageFailure('There is no default profile. Specify a name.');
         const profile = profiles[name];
         if (profile === undefined)
-          throw notFound(`There is no profile ${name}.`, '"moldau profile list" shows those there are.');
+          throw notFound(`There is no profile ${name}.`, '"moldau profile list" lists the profiles.');
         const { brokers, clientId, timeout, tls, sasl } = withoutSecrets(profile);
         await output.show({
           data: { name, inUse: name === use, ...withoutSecrets(profile) },
@@ -24,7 +24,7 @@ export function addProfileShow(parent: Command): void {
             {
               fields: [
                 ['name', name],
-                ['in use', name === use],
+                ['default', name === use],
                 ['brokers', brokers.join(', ')],
                 ['client id', clientId],
                 ['timeout', timeout === undefined ? undefined : `${timeout} ms`],

@@ -7,17 +7,17 @@ import { readProfiles, writeProfiles } from './profile-store.ts';
 
 export function addProfileUse(parent: Command): void {
   localCommand(parent, 'use [name]')
-    .description('Take this profile where none is named. Without a name: none from now on.')
+    .description('Set the default profile. Without a name, clear the default.')
     .action(
       runs(async ({ output }, _options, name: string | undefined) => {
         const { profiles } = readProfiles();
         if (name !== undefined && profiles[name] === undefined) {
-          throw notFound(`There is no profile ${name}.`, '"moldau profile list" shows those there are.');
+          throw notFound(`There is no profile ${name}.`, '"moldau profile list" lists the profiles.');
         }
         writeProfiles(name === undefined ? { profiles } : { use: name, profiles });
         await output.show({
           data: { use: name ?? null },
-          tables: [name === undefined ? 'No profile is in use.' : `Profile ${name} is in use.`],
+          tables: [name === undefined ? 'There is no default profile now.' : `Profile ${name} is now the default.`],
         });
       }),
     );

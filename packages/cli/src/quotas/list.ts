@@ -13,7 +13,7 @@ export function addQuotasList(parent: Command): void {
         data: quotas,
         tables: [
           {
-            columns: [{ head: 'for', shrinkTo: 20 }, 'quota', 'value'],
+            columns: [{ head: 'entity', shrinkTo: 20 }, 'quota', 'value'],
             rows: quotas.flatMap(({ entity, values }) =>
               Object.entries(values).map(([name, value]) => [entityText(entity), name, value]),
             ),

@@ -16,7 +16,7 @@ export function addEntityOptions(command: Command): Command {
   return command
     .option('-u, --user <name>', `a user, or "${DEFAULT_WORD}"`)
     .option('-i, --client <id>', `a client id, or "${DEFAULT_WORD}"`)
-    .option('--ip <address>', `an address, or "${DEFAULT_WORD}"`);
+    .option('--ip <address>', `an IP address, or "${DEFAULT_WORD}"`);
 }
 
 export function entityOf({ user, client, ip }: EntityOptions): QuotaEntity {

@@ -13,23 +13,23 @@ export function addQuotasSet(parent: Command): void {
       'producer_byte_rate, consumer_byte_rate, request_percentage, controller_mutation_rate, connection_creation_rate; may be repeated',
       gatherPairs,
     )
-    .option('--remove <name>', 'take a quota away; may be repeated', gatherList)
-    .option('--dry-run', 'only check whether it could be done')
+    .option('--remove <name>', 'remove a quota; may be repeated', gatherList)
+    .option('--dry-run', 'validate without changing anything')
     .addHelpText('after', '\nExample:\n  moldau quotas set --user alice --quota producer_byte_rate=1000000')
     .action(
       runs<EntityOptions & { quota?: Record<string, string>; remove?: readonly string[]; dryRun?: boolean }>(
         async (context, options) => {
           const entity = entityOf(options);
           if (Object.keys(entity).length === 0)
-            throw usageFailure('Whose quota? Give --user, --client or --ip.');
+            throw usageFailure('No entity was specified. Pass --user, --client or --ip.');
           const { quota = {}, remove = [] } = options;
           if (Object.keys(quota).length === 0 && remove.length === 0)
-            throw usageFailure('Which quota? Give --quota name=value, or --remove name.');
+            throw usageFailure('No quota was specified. Pass --quota name=value or --remove name.');
           const set = Object.fromEntries(
             Object.entries(quota).map(([name, text]) => {
               const value = Number(text);
               if (text.trim() === '' || Number.isNaN(value))
-                throw usageFailure(`The quota ${name} is "${text}", which is no number.`);
+                throw usageFailure(`The quota ${name} must be a number, but is "${text}".`);
               return [name, value];
             }),
           );

@@ -18,7 +18,7 @@ const RECORD: RecordBytes = {
   ],
 };
 
-test('conditions that hold', () => {
+test('matches records that satisfy the condition', () => {
   const holding = [
     'key=o-1',
     'key~^o-',
@@ -46,7 +46,7 @@ test('conditions that hold', () => {
   for (const text of holding) assert.equal(parseFilter(text)(RECORD), true, text);
 });
 
-test('conditions that do not', () => {
+test('does not match records that violate the condition', () => {
   const failing = [
     'key=o-2',
     'key~^x',
@@ -61,24 +61,24 @@ test('conditions that do not', () => {
   for (const text of failing) assert.equal(parseFilter(text)(RECORD), false, text);
 });
 
-test('no key, and values that are no JSON', () => {
+test('handles null keys and non-JSON values', () => {
   const record = { ...RECORD, key: null, value: bytesOf('plain') };
   assert.equal(parseFilter('key')(record), false);
   assert.equal(parseFilter('key!=a')(record), true);
   assert.equal(parseFilter('json.a=1')(record), false);
 });
 
-test('a header that is there twice', () => {
+test('checks every value of a repeated header', () => {
   assert.equal(parseFilter('header.step=3')(RECORD), false);
-  assert.equal(parseFilter('header.step!=1')(RECORD), false, 'one of them is it');
+  assert.equal(parseFilter('header.step!=1')(RECORD), false, 'one of the values is equal');
 });
 
-test('all must hold', () => {
+test('allOf requires every filter to match', () => {
   assert.equal(allOf([parseFilter('key=o-1'), parseFilter('offset>99')])(RECORD), false);
   assert.equal(allOf([])(RECORD), true);
 });
 
-test('what cannot be understood is refused', () => {
+test('rejects invalid filters', () => {
   for (const text of ['', 'keys=1', 'json.=1', 'key~(', 'offset>x']) {
     assert.throws(() => parseFilter(text), /The filter/, text);
   }

@@ -24,7 +24,7 @@ export function parseFilter(text: string): Filter {
   const match = FORM.exec(text.trim());
   if (match === null) {
     throw usageFailure(
-      `The filter "${text}" cannot be understood.`,
+      `The filter "${text}" is invalid.`,
       'Examples: key=o-1, value~error, header.trace=ab, json.total>100, header.retry.',
     );
   }
@@ -110,14 +110,14 @@ function expressionOf(operand: string, whole: string): RegExp {
   try {
     return new RegExp(operand, 'u');
   } catch (error) {
-    throw usageFailure(`The filter "${whole}" has no regular expression: ${(error as Error).message}`);
+    throw usageFailure(`The filter "${whole}" has an invalid regular expression: ${(error as Error).message}`);
   }
 }
 
 function comparison(operator: string, operand: string, whole: string): (field: Field) => boolean {
   const limit = Number(operand);
   if (operand.trim() === '' || Number.isNaN(limit)) {
-    throw usageFailure(`The filter "${whole}" compares with "${operand}", which is no number.`);
+    throw usageFailure(`The filter "${whole}" compares with "${operand}", which is not a number.`);
   }
   const compare: Readonly<Record<string, (value: number) => boolean>> = {
     '>': (value) => value > limit,

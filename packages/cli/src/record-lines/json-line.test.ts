@@ -23,7 +23,7 @@ const record: fc.Arbitrary<RecordBytes> = fc.record({
   headers: fc.array(fc.tuple(fc.string(), nullableBytes), { maxLength: 4 }),
 });
 
-test('what is written and read again has the same bytes, in one line', () => {
+test('round-trips any record through a single line without changing bytes', () => {
   fc.assert(
     fc.property(record, (written) => {
       const line = JSON.stringify(jsonRecord(written));
@@ -44,11 +44,11 @@ test('what is written and read again has the same bytes, in one line', () => {
   );
 });
 
-describe('lines that people write', () => {
+describe('hand-written lines', () => {
   const text = (value: Uint8Array | null): string | null =>
     value === null ? null : Buffer.from(value).toString();
 
-  it('may leave everything out but have values of any JSON', () => {
+  it('may omit every field and use any JSON as a value', () => {
     const read = parseJsonLine('{"value":{"total":12,"tags":["a"]},"headers":{"n":1,"s":"x","none":null}}');
     assert.equal(read.key, null);
     assert.equal(text(read.value), '{"total":12,"tags":["a"]}');
@@ -65,15 +65,15 @@ describe('lines that people write', () => {
     assert.equal(parseJsonLine('{"timestamp":"2026-11-24T10:00:00Z"}').timestamp, 1_795_514_400_000);
   });
 
-  it('are refused with what is wrong with them', () => {
+  it('are rejected with a specific error if invalid', () => {
     const refused: readonly (readonly [string, RegExp])[] = [
-      ['plain', /no JSON/],
-      ['[1]', /no JSON object/],
-      ['{"total":12}', /"total" is no field of a record.*--format lines/],
-      ['{"partition":-1}', /"partition" is no whole number/],
-      ['{"value":{"base64":"%%"}}', /"value" is no base64/],
+      ['plain', /invalid JSON/],
+      ['[1]', /expected a JSON object/],
+      ['{"total":12}', /"total" is not a record field.*--format lines/],
+      ['{"partition":-1}', /"partition" must be a non-negative integer/],
+      ['{"value":{"base64":"%%"}}', /"value" is not valid base64/],
       ['{"headers":[["a"]]}', /header 0 is not/],
-      ['{"timestamp":"soon"}', /"timestamp" is no time/],
+      ['{"timestamp":"soon"}', /"timestamp" is not a valid time/],
     ];
     for (const [line, expected] of refused) {
       assert.throws(

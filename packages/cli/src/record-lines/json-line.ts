@@ -62,21 +62,21 @@ export function parseJsonLine(line: string): RecordInput {
     // Files written on Windows may start with a byte order mark.
     json = parseExactJson(line.startsWith('\uFEFF') ? line.slice(1) : line);
   } catch (error) {
-    throw new LineError(`it is no JSON: ${(error as Error).message}`);
+    throw new LineError(`invalid JSON: ${(error as Error).message}`);
   }
   if (typeof approximate(json) !== 'object' || json === null || Array.isArray(json)) {
-    throw new LineError('it is no JSON object such as {"key":"a","value":"b"}');
+    throw new LineError('expected a JSON object such as {"key":"a","value":"b"}');
   }
   const fields = json as Record<string, unknown>;
   for (const name of Object.keys(fields)) {
     if (!FIELDS.has(name)) {
       throw new LineError(
-        `"${name}" is no field of a record (${[...FIELDS].join(', ')}). Lines that are values as a whole need --format lines`,
+        `"${name}" is not a record field (${[...FIELDS].join(', ')}). To send each line as a value, ` + 'use --format lines',
       );
     }
   }
   if (fields.topic !== undefined && typeof fields.topic !== 'string')
-    throw new LineError('"topic" is no string');
+    throw new LineError('"topic" must be a string');
   return {
     topic: fields.topic,
     partition: wholeNumber(approximate(fields.partition), 'partition'),
@@ -90,14 +90,14 @@ export function parseJsonLine(line: string): RecordInput {
 function wholeNumber(value: unknown, name: string): number | undefined {
   if (value === undefined || value === null) return undefined;
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 0) return value;
-  throw new LineError(`"${name}" is no whole number`);
+  throw new LineError(`"${name}" must be a non-negative integer`);
 }
 
 /** Accepts a Unix timestamp in ms or an ISO 8601 string. */
 function timestampOf(value: unknown): number | undefined {
   if (typeof value !== 'string') return wholeNumber(value, 'timestamp');
   const timestamp = Date.parse(value);
-  if (Number.isNaN(timestamp) || timestamp < 0) throw new LineError('"timestamp" is no time');
+  if (Number.isNaN(timestamp) || timestamp < 0) throw new LineError('"timestamp" is not a valid time');
   return timestamp;
 }
 
@@ -115,7 +115,7 @@ function decodeBase64(text: string, name: string): Uint8Array {
   const bytes = Buffer.from(text, 'base64');
   // Buffer.from() silently skips invalid characters, so verify by re-encoding.
   if (bytes.toString('base64').replace(/=+$/, '') !== text.replace(/=+$/, '')) {
-    throw new LineError(`"${name}" is no base64`);
+    throw new LineError(`"${name}" is not valid base64`);
   }
   return bytes;
 }

@@ -14,7 +14,7 @@ async function lines(chunks: readonly Buffer[], maxBytes?: number): Promise<stri
   return found;
 }
 
-test('lines are the same wherever the chunks are cut', async () => {
+test('yields the same lines for any chunk boundaries', async () => {
   await fc.assert(
     fc.asyncProperty(
       fc.array(fc.stringMatching(/^[a-c\xff]{0,5}$/), { maxLength: 8 }),
@@ -33,11 +33,11 @@ test('lines are the same wherever the chunks are cut', async () => {
   );
 });
 
-test('a last line without end, and the ends of Windows', async () => {
+test('handles CRLF and an unterminated last line', async () => {
   assert.deepEqual(await lines([Buffer.from('a\r\nb')]), ['a', 'b']);
   assert.deepEqual(await lines([]), []);
 });
 
-test('a line without end is refused before it fills the memory', async () => {
+test('rejects an overlong line before it exhausts memory', async () => {
   await assert.rejects(lines([Buffer.alloc(60, 'x'), Buffer.alloc(60, 'x')], 100), /longer than 100 bytes/);
 });

@@ -37,7 +37,7 @@ export async function* splitLines(
     if (begunBytes > maxBytes) {
       throw new CommandFailure(
         EXIT.failed,
-        `A line is longer than ${maxBytes} bytes: that is no list of records.`,
+        `An input line is longer than ${maxBytes} bytes. Check that the input has one record per line.`,
       );
     }
   }

@@ -70,8 +70,8 @@ function letterPart(letter: string, options: TemplateOptions): Part {
       return (record) => headersText(record, options);
     default:
       throw usageFailure(
-        `The template has %${letter}, which stands for nothing.`,
-        'Known are %t topic, %p partition, %o offset, %k key, %s value, %h headers, %T timestamp, %K %S sizes, %%.',
+        `The template has an unknown placeholder %${letter}.`,
+        'Valid placeholders: %t topic, %p partition, %o offset, %k key, %s value, %h headers, %T ' + 'timestamp, %K %S sizes, %%.',
       );
   }
 }
@@ -99,8 +99,8 @@ function longPart(name: string, options: TemplateOptions): Part {
     };
   }
   throw usageFailure(
-    `The template has %{${name}}, which stands for nothing.`,
-    'Known are %{time}, %{header:NAME}, %{json:a.b}, %{key:hex}, %{key:base64}, %{value:hex}, %{value:base64}.',
+    `The template has an unknown placeholder %{${name}}.`,
+    'Valid placeholders: %{time}, %{header:NAME}, %{json:a.b}, %{key:hex}, %{key:base64}, ' + '%{value:hex}, %{value:base64}.',
   );
 }
 

@@ -11,19 +11,19 @@ const parsed = (line: string, form: Partial<Parameters<typeof textLineParser>[0]
   return [text(key), text(value)];
 };
 
-test('a line is a value, or a key and a value', () => {
+test('parses a line as a value, or as a key and a value', () => {
   assert.deepEqual(parsed('a:b', {}), [null, 'a:b']);
   assert.deepEqual(parsed('a:b:c', { keySeparator: ':' }), ['a', 'b:c']);
   assert.deepEqual(parsed('a=>b', { keySeparator: '=>' }), ['a', 'b']);
   assert.deepEqual(
     parsed('\xff:\xfe', { keySeparator: ':' }),
     ['\xff', '\xfe'],
-    'bytes that are no UTF-8 stay',
+    'invalid UTF-8 is preserved',
   );
   assert.throws(() => parsed('ab', { keySeparator: ':' }), /no ":" between key and value/);
 });
 
-test('an empty value is a tombstone only where asked for', () => {
+test('treats an empty value as a tombstone only with --tombstones', () => {
   assert.deepEqual(parsed('a:', { keySeparator: ':' }), ['a', '']);
   assert.deepEqual(parsed('a:', { keySeparator: ':', tombstones: true }), ['a', null]);
   assert.deepEqual(parsed('', { tombstones: true }), [null, null]);

@@ -27,7 +27,7 @@ export function textLineParser(form: TextLineForm): (line: Buffer) => RecordInpu
   return (line) => {
     const at = line.indexOf(separator);
     if (at < 0) {
-      throw new LineError(`it has no "${form.keySeparator}" between key and value (--key-separator)`);
+      throw new LineError(`there is no "${form.keySeparator}" between key and value (--key-separator)`);
     }
     return record(line.subarray(0, at), line.subarray(at + separator.length));
   };

@@ -9,18 +9,18 @@ import { principalFrom, rulesFrom } from './phrase.ts';
 import { addRuleOptions, operationsOf, resourceOf, rulesTable, type RuleOptions } from './rule-options.ts';
 
 export function addRulesAdd(parent: Command): void {
-  addRuleOptions(clientCommand(parent, 'add [rule...]'))
-    .description('Add access rules, in plain words or by options. They count at once.')
+  addRuleOptions(clientCommand(parent, 'add [sentence...]'))
+    .description('Add ACLs, written as a sentence or with options. They take effect immediately.')
     .addHelpText(
       'after',
       [
         '',
         'Examples:',
-        '  moldau rules add alice may read topic orders',
-        "  moldau rules add 'billing may read,write topic invoices-*'",
-        '  moldau rules add billing may read group billing',
-        '  moldau rules add everyone may not delete topic audit',
-        '  moldau rules add --principal User:alice --topic orders- --prefixed --operation read,describe',
+        '  moldau acls add alice may read topic orders',
+        '  moldau acls add \'billing may read,write topic invoices-*\'',
+        '  moldau acls add billing may read group billing',
+        '  moldau acls add everyone may not delete topic audit',
+        '  moldau acls add --principal User:alice --topic orders- --prefixed --operation read,describe',
       ].join('\n'),
     )
     .action(
@@ -44,13 +44,13 @@ function rulesOf(options: RuleOptions): readonly Required<Acl>[] {
   const operations = operationsOf(options);
   if (resource === undefined)
     throw usageFailure(
-      'What is the rule about?',
-      'In words: moldau rules add alice may read topic orders. Or give --topic, --group, --transactional-id or --cluster.',
+      'No resource was specified.',
+      'Write a sentence, such as "moldau acls add alice may read topic orders", or pass --topic, ' + '--group, --transactional-id or --cluster.',
     );
   refusePattern(resource.resourceName, options);
   if (options.principal === undefined)
-    throw usageFailure('For whom is the rule? Give --principal User:NAME.');
-  if (operations.length === 0) throw usageFailure('What does the rule allow? Give --operation.');
+    throw usageFailure('No principal was specified. Pass --principal User:NAME.');
+  if (operations.length === 0) throw usageFailure('No operation was specified. Pass --operation.');
   const { host = '*', prefixed, deny } = options;
   const principal = principalFrom(options.principal);
   return operations.map((operation) => ({
@@ -68,9 +68,9 @@ function refusePattern(name: string, { prefixed }: RuleOptions): void {
   if (name === '*' || !name.endsWith('*')) return;
   const beginning = name.slice(0, -1);
   throw usageFailure(
-    `Options know no patterns: "${name}" would be taken as a name.`,
+    `Options do not support wildcards: "${name}" would be a literal name.`,
     prefixed === true
-      ? `For all that begin with "${beginning}" leave out the *.`
-      : `For all that begin with "${beginning}" give ${beginning} and --prefixed.`,
+      ? `To match names that start with "${beginning}", omit the *.`
+      : `To match names that start with "${beginning}", pass ${beginning} with --prefixed.`,
   );
 }

@@ -16,33 +16,33 @@ function explained(sentences: readonly string[], user: string, policy = POLICY):
   );
 }
 
-test('what a user may do with a topic, and by which rule', () => {
+test('explains each operation on a topic with the deciding ACL', () => {
   const alice = explained(
     ['alice may read topic ord*', 'everyone may not write topic *', 'alice may delete group orders'],
     'alice',
   );
   assert.equal(alice['read'], 'yes: alice may read topic ord*');
-  assert.equal(alice['describe'], 'yes: alice may read topic ord*', 'who may read may describe');
-  assert.equal(alice['write'], 'no: everyone may not write topic *', 'what denies is stronger');
-  assert.equal(alice['delete'], 'no: no rule allows it');
+  assert.equal(alice['describe'], 'yes: alice may read topic ord*', 'READ implies DESCRIBE');
+  assert.equal(alice['write'], 'no: everyone may not write topic *', 'DENY takes precedence');
+  assert.equal(alice['delete'], 'no: no ACL allows it');
 });
 
-test('rules for an address count where one is given, and are hinted at where none is', () => {
+test('applies host-specific ACLs with --from, and hints at them without it', () => {
   const rules = rulesFrom(['alice may read topic orders from 10.0.0.7']);
   const read = (from: object) => explainRules(rules, POLICY, ORDERS, { user: 'alice', ...from })[0]?.because;
   assert.equal(read({ from: '10.0.0.7' }), 'alice may read topic orders from 10.0.0.7');
-  assert.equal(read({ from: '10.0.0.8' }), 'no rule allows it');
+  assert.equal(read({ from: '10.0.0.8' }), 'no ACL allows it');
   assert.match(read({}) ?? '', /see --from/);
 });
 
-test('super users, and topics that no rule names', () => {
+test('explains super users and topics without ACLs', () => {
   assert.equal(explained([], 'admin')['delete'], 'yes: a super user (super.users)');
-  assert.match(explained([], 'alice')['read'] ?? '', /^no: no rule names the topic/);
+  assert.match(explained([], 'alice')['read'] ?? '', /^no: no ACL matches the topic/);
   const open = { ...POLICY, allowEveryoneIfNoAclFound: true };
-  assert.match(explained([], 'alice', open)['read'] ?? '', /^yes: no rule names the topic/);
+  assert.match(explained([], 'alice', open)['read'] ?? '', /^yes: no ACL matches the topic/);
 });
 
-test('without a user: everyone whom rules name', () => {
+test('without a user, covers super users and principals with an ACL on the resource type', () => {
   const rules = [...rulesFrom(['bob may read topic x']), ...rulesFrom(['carol may read group g'])];
   const users = new Set(explainRules(rules, POLICY, ORDERS, {}).map(({ user }) => user));
   assert.deepEqual([...users], ['admin', 'bob']);

@@ -52,15 +52,15 @@ export interface Explained {
 export function addRulesExplain(parent: Command): void {
   addAboutOptions(clientCommand(parent, 'explain'))
     .description(
-      'Show who may do what with a topic, a group or the cluster, and which rule decides it. Without --user: for everyone whom a rule names.',
+      'Show which operations are allowed on a topic, a group or the cluster, and which ACL decides ' + 'each. Without --user, show every principal that has an ACL.',
     )
-    .option('--user <name>', 'for this user')
-    .option('--from <address>', 'when the user comes from this address')
+    .option('--user <name>', 'evaluate for this user')
+    .option('--from <address>', 'evaluate for connections from this address')
     .action(
       runs<ExplainOptions>(async (context, options) => {
         const resource = resourceOf(options);
         if (resource === undefined)
-          throw usageFailure('With what? Give --topic, --group, --transactional-id or --cluster.');
+          throw usageFailure('No resource was specified. Pass --topic, --group, --transactional-id or --cluster.');
         const admin = await context.admin();
         const [acls, policy] = [await admin.acls.list({}, context.call), await policyOf(admin, context)];
         const explained = explainRules(acls, policy, resource, options);
@@ -80,7 +80,7 @@ export function addRulesExplain(parent: Command): void {
                 allowed ? 'yes' : 'no',
                 because,
               ]),
-              empty: 'No rule names anybody for it: only super users may do anything.',
+              empty: 'No ACL applies to this resource type. Only super users have access.',
             },
           ],
         });
@@ -133,8 +133,8 @@ export function explainRules(
     if (typeof by === 'object') return phraseOf(bindings.get(aclKey(by)) as Required<Acl>);
     if (by === 'super-user') return 'a super user (super.users)';
     if (by === 'no-rule-allows-it')
-      return isAboutAddresses ? 'no rule allows it from everywhere (see --from)' : 'no rule allows it';
-    return `no rule names the ${resourceType} (allow.everyone.if.no.acl.found=${policy.allowEveryoneIfNoAclFound})`;
+      return isAboutAddresses ? 'no ACL allows it from all hosts (see --from)' : 'no ACL allows it';
+    return `no ACL matches the ${resourceType} (allow.everyone.if.no.acl.found=${policy.allowEveryoneIfNoAclFound})`;
   };
   return principals.flatMap((principal) =>
     (OPERATIONS[resourceType] ?? []).map((operation) => {

@@ -9,7 +9,7 @@ export function addRulesList(parent: Command): void {
     runs<RuleOptions>(async (context, options) => {
       const admin = await context.admin();
       const acls = await admin.acls.list(filterOf(options), context.call);
-      await context.output.show({ data: acls, tables: [rulesTable(acls, 'There are no such rules.')] });
+      await context.output.show({ data: acls, tables: [rulesTable(acls, 'No ACLs match.')] });
     }),
   );
 }

@@ -15,7 +15,7 @@ const RULE: Required<Acl> = {
   permission: 'allow',
 };
 
-test('sentences, as one word or several', () => {
+test('parses a sentence given as one argument or several', () => {
   assert.deepEqual(rulesFrom(['alice may read topic orders']), [RULE]);
   assert.deepEqual(rulesFrom('alice may read from the topic orders'.replace('from ', '').split(' ')), [RULE]);
   assert.deepEqual(rulesFrom(['alice', 'may', 'read,write', 'topics', 'orders-*']), [
@@ -44,21 +44,21 @@ test('sentences, as one word or several', () => {
   ]);
 });
 
-test('what is no rule is refused, and what it lacks is said', () => {
+test('rejects an invalid sentence and names the missing part', () => {
   for (const [sentence, why] of [
-    ['alice reads topic orders', /is no rule/],
-    ['alice may read orders', /about what/],
-    ['alice may topic orders', /what may be done/],
+    ['alice reads topic orders', /is not a valid ACL/],
+    ['alice may read orders', /no resource type/],
+    ['alice may topic orders', /has no operation/],
     ['alice may fly topic orders', /no operation fly/],
-    ['alice may read topic', /Which topic/],
-    ['alice may read topic a b', /Which topic/],
+    ['alice may read topic', /Expected one topic name/],
+    ['alice may read topic a b', /Expected one topic name/],
     ['alice may read topic a from', /one address/],
-    ['alice may alter cluster x', /one cluster/],
+    ['alice may alter cluster x', /takes no name/],
   ] as const)
     assert.throws(() => rulesFrom([sentence]), why, sentence);
 });
 
-test('what is said of a rule is read back as the rule', () => {
+test('a formatted ACL parses back to the same ACL', () => {
   const name = fc.stringMatching(/^[a-z0-9._-]{1,8}$/).filter((text) => text !== 'everyone');
   const rule = fc.record<Required<Acl>>(
     {

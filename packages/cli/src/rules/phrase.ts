@@ -30,17 +30,17 @@ const ANYTHING = 'anything';
 /** Words that make a sentence readable and are otherwise ignored. */
 const FILLERS: ReadonlySet<string> = new Set(['do', 'with', 'the', 'to', 'on', 'and', 'of']);
 const FORM =
-  'It is: WHO may [not] OPERATIONS KIND NAME [from HOST], such as: alice may read,write topic orders-*';
+  'Syntax: PRINCIPAL may [not] OPERATIONS TYPE NAME [from HOST], such as: alice may read,write ' + 'topic orders-*';
 
 /** Parses a sentence into one ACL per operation. @throws CommandFailure */
 export function rulesFrom(words: readonly string[]): readonly Required<Acl>[] {
   const [who, may, ...rest] = words.join(' ').split(/\s+/);
   if (who === undefined || who === '' || may?.toLowerCase() !== 'may')
-    throw usageFailure(`"${words.join(' ')}" is no rule.`, FORM);
+    throw usageFailure(`"${words.join(' ')}" is not a valid ACL.`, FORM);
   const denies = rest[0]?.toLowerCase() === 'not';
   const said = denies ? rest.slice(1) : rest;
   const at = said.findIndex((word) => kindOf(word) !== undefined);
-  if (at < 0) throw usageFailure(`The rule does not say about what: ${KINDS.join(', ')}.`, FORM);
+  if (at < 0) throw usageFailure(`The ACL has no resource type. Valid types: ${KINDS.join(', ')}.`, FORM);
   const resourceType = kindOf(said[at] as string) as AclResourceType;
   const operations = said
     .slice(0, at)
@@ -48,7 +48,7 @@ export function rulesFrom(words: readonly string[]): readonly Required<Acl>[] {
     .flatMap((word) => word.split(','))
     .filter((word) => word !== '')
     .map(operationFrom);
-  if (operations.length === 0) throw usageFailure('The rule does not say what may be done.', FORM);
+  if (operations.length === 0) throw usageFailure('The ACL has no operation.', FORM);
   const { name, host } = placeOf(said.slice(at + 1), resourceType);
   return operations.map((operation) => ({
     resourceType,
@@ -68,16 +68,16 @@ function placeOf(
   const names = from < 0 ? words : words.slice(0, from);
   const hosts = from < 0 ? [] : words.slice(from + 1);
   if (hosts.length > 1 || (from >= 0 && hosts.length === 0))
-    throw usageFailure('Behind "from" is one address.', FORM);
+    throw usageFailure('"from" must be followed by exactly one address.', FORM);
   const host = hosts[0] === undefined || hosts[0] === 'anywhere' ? '*' : hosts[0];
   if (resourceType === 'cluster') {
     if (names.length > 0 && names[0] !== CLUSTER_NAME)
-      throw usageFailure('There is one cluster: it needs no name.', FORM);
+      throw usageFailure('The cluster resource takes no name.', FORM);
     return { name: { resourceName: CLUSTER_NAME, pattern: 'literal' }, host };
   }
   const [name] = names;
   if (name === undefined || names.length > 1)
-    throw usageFailure(`Which ${resourceType}? One name, a beginning of names (orders-*), or *.`, FORM);
+    throw usageFailure(`Expected one ${resourceType} name, a prefix (orders-*) or *.`, FORM);
   const begins = name !== '*' && name.endsWith('*');
   return {
     name: {
@@ -99,7 +99,7 @@ export function operationFrom(text: string): AclOperation {
   if (plain === ANYTHING) return 'all';
   const operation = ACL_OPERATIONS.find((each) => each === plain || each.replaceAll('-', '') === plain);
   if (operation === undefined)
-    throw usageFailure(`There is no operation ${text}.`, `Known are ${ACL_OPERATIONS.join(', ')}.`);
+    throw usageFailure(`There is no operation ${text}.`, `Valid operations: ${ACL_OPERATIONS.join(', ')}.`);
   return operation;
 }
 

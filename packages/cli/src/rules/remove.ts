@@ -8,17 +8,17 @@ import { rulesFrom } from './phrase.ts';
 import { addRuleOptions, filterOf, rulesTable, type RuleOptions } from './rule-options.ts';
 
 export function addRulesRemove(parent: Command): void {
-  addRuleOptions(destructive(clientCommand(parent, 'remove [rule...]')))
-    .option('--all', 'really all rules there are')
+  addRuleOptions(destructive(clientCommand(parent, 'remove [sentence...]')))
+    .option('--all', 'remove all ACLs')
     .action(
       runs<RuleOptions & { all?: boolean }>(async (context, options, words: string[]) => {
         const filters: readonly AclFilter[] = words.length > 0 ? rulesFrom(words) : [filterOf(options)];
         if (filters.some((filter) => Object.keys(filter).length === 0) && options.all !== true)
-          throw usageFailure('Which rules? Say one, or give at least one option, or --all.');
+          throw usageFailure('No ACLs were specified. Pass a sentence, at least one filter option, or --all.');
         const { acls } = await context.admin();
         const found = (await Promise.all(filters.map((filter) => acls.list(filter, context.call)))).flat();
         if (found.length > 0)
-          await context.confirm(`${found.length} rule${found.length === 1 ? '' : 's'} will be removed.`);
+          await context.confirm(`${found.length} ACL${found.length === 1 ? '' : 's'} will be removed.`);
         const removed =
           found.length === 0
             ? []
@@ -26,7 +26,7 @@ export function addRulesRemove(parent: Command): void {
         await context.output.show({
           data: removed,
           tables: [
-            rulesTable(removed, 'There are no such rules.'),
+            rulesTable(removed, 'No ACLs match.'),
             ...(removed.length > 0 ? [`${removed.length} removed.`] : []),
           ],
         });

@@ -29,21 +29,21 @@ export interface RuleOptions extends AboutOptions {
 
 export function addAboutOptions(command: Command): Command {
   return command
-    .option('--topic <name>', 'about this topic; * for all')
-    .option('--group <name>', 'about this group')
-    .option('--transactional-id <id>', 'about this transactional id')
-    .option('--cluster', 'about the cluster')
-    .option('--delegation-token <id>', 'about this delegation token')
-    .option('--resource-user <name>', 'about this user, as the owner of delegation tokens');
+    .option('--topic <name>', 'a topic resource; * for all topics')
+    .option('--group <name>', 'a group resource')
+    .option('--transactional-id <id>', 'a transactional id resource')
+    .option('--cluster', 'the cluster resource')
+    .option('--delegation-token <id>', 'a delegation token resource')
+    .option('--resource-user <name>', 'a user resource (the owner of delegation tokens)');
 }
 
 export function addRuleOptions(command: Command): Command {
   return addAboutOptions(command)
-    .option('--prefixed', 'about all whose names begin with the name')
-    .option('--principal <principal>', 'for User:alice; User:* for all')
-    .option('--host <address>', 'from this address')
+    .option('--prefixed', 'treat the resource name as a prefix')
+    .option('--principal <principal>', 'the principal, such as User:alice; User:* for all users')
+    .option('--host <address>', 'the client\'s IP address')
     .option('--operation <name>', `${ACL_OPERATIONS.join(', ')}; may be repeated`, gatherList)
-    .addOption(new Option('--deny', 'deny rather than allow'));
+    .addOption(new Option('--deny', 'deny instead of allow'));
 }
 
 export interface AclResource {
@@ -65,7 +65,7 @@ export function resourceOf(options: AboutOptions): AclResource | undefined {
   add('user', options.resourceUser);
   if (named.length > 1)
     throw usageFailure(
-      'A rule is about one thing: give one of --topic, --group, --transactional-id, --cluster, --delegation-token, --resource-user.',
+      'An ACL has one resource. Pass only one of --topic, --group, --transactional-id, --cluster, ' + '--delegation-token and --resource-user.',
     );
   return named[0];
 }
@@ -78,7 +78,7 @@ export function operationsOf(options: RuleOptions): readonly AclOperation[] {
 /** Creates a table whose rows read as ACL sentences. */
 export function rulesTable(acls: readonly Required<Acl>[], empty: string): TableView {
   return {
-    columns: [{ head: 'who', shrinkTo: 12 }, 'may', { head: 'what', shrinkTo: 20 }, 'from'],
+    columns: [{ head: 'principal', shrinkTo: 12 }, 'may', { head: 'resource', shrinkTo: 20 }, 'from'],
     rows: acls.map((acl) => {
       const { who, may, what, from } = wordsOf(acl);
       return [who, may, what, from];
@@ -90,7 +90,7 @@ export function rulesTable(acls: readonly Required<Acl>[], empty: string): Table
 /** Converts the options to a filter for listing or deleting ACLs. */
 export function filterOf(options: RuleOptions): Partial<Required<Acl>> {
   const operations = operationsOf(options);
-  if (operations.length > 1) throw usageFailure('Here one --operation at most.');
+  if (operations.length > 1) throw usageFailure('This command accepts at most one --operation.');
   return {
     ...resourceOf(options),
     ...(options.prefixed === true ? { pattern: 'prefixed' as const } : {}),

@@ -74,8 +74,8 @@ function writeProfile(path: string, admin: Profile): void {
  */
 export function howToConnect(folder: SecurityFolder, broker: string): string {
   return `
-${broker} speaks TLS, asks for a log-in, and allows nothing that was not granted.
-The user "${ADMIN}" may do everything. Ready configurations for it are in ${folder.path}:
+${broker} requires TLS and SASL authentication, and denies everything that no ACL allows.
+The user "${ADMIN}" is a super user. Client configs for it are in ${folder.path}:
 
   moldau            export MOLDAU_CONFIG='${folder.file('profiles.json')}'
                     moldau topics list
@@ -83,12 +83,12 @@ The user "${ADMIN}" may do everything. Ready configurations for it are in ${fold
   kcat, librdkafka  kcat -F '${folder.file('librdkafka.conf')}' -L
   @moldau/client    import { options } from '${folder.file('client.mjs')}'; connect(options)
 
-A user for an application, and what it may do:
+To create a user and ACLs for an application:
 
   moldau users set billing --generate
-  moldau rules add billing may read,write topic 'invoices*'
-  moldau rules add billing may read group billing
+  moldau acls add billing may read,write topic 'invoices*'
+  moldau acls add billing may read group billing
 
-Other machines need ca.pem, and nothing else of that folder. docs/security.md tells more; this is not said again.
+Other machines need only ca.pem from that directory. See docs/operations/security.md. This message is shown once.
 `;
 }

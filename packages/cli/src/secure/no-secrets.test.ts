@@ -22,7 +22,7 @@ authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
 super.users=User:admin
 `;
 
-test('no secret is in the log, in answers or in errors', { timeout: 240_000 }, async (t) => {
+test('logs, responses and errors contain no secrets', { timeout: 240_000 }, async (t) => {
   const data = temporaryFolder(t);
   const config = join(data, 'server.properties');
   writeFileSync(config, SETTINGS);
@@ -55,30 +55,30 @@ test('no secret is in the log, in answers or in errors', { timeout: 240_000 }, a
     await assert.rejects(kafka.admin.topics.list(), (error) => told.push(error) > 0);
   }
   await broker.stop();
-  assert.match(broker.said, /"audit":"user\.set"/, 'the log was read');
+  assert.match(broker.said, /"audit":"user\.set"/, 'the log was captured');
   assert.match(broker.said, /"audit":"token\.expire"/);
   assert.ok(!broker.said.includes(tokenSecret));
-  assert.match(JSON.stringify(told), /ssl\.keystore\.password/, 'the settings were told');
+  assert.match(JSON.stringify(told), /ssl\.keystore\.password/, 'the configs were described');
   for (const text of [broker.said, ...told.map((each) => `${String(each)} ${JSON.stringify(each)}`)])
     assert.ok(!text.includes(MARK), text.slice(Math.max(0, text.indexOf(MARK) - 200)).slice(0, 400));
 });
 
-test('a crash does not say the secrets of the settings', { timeout: 120_000 }, async (t) => {
+test('a crash does not print secrets from the config', { timeout: 120_000 }, async (t) => {
   const data = temporaryFolder(t);
   const config = join(data, 'server.properties');
   writeFileSync(config, SETTINGS);
-  const crashing = `data:text/javascript,process.on('SIGUSR2', () => { throw new Error('a defect'); })`;
+  const crashing = `data:text/javascript,process.on('SIGUSR2', () => { throw new Error('an internal error'); })`;
   process.env['NODE_OPTIONS'] = `--import "${crashing}"`;
   const broker = new Serving(t, data, '--log-level', 'trace', '--config', config);
   delete process.env['NODE_OPTIONS'];
   await broker.ready();
   broker.signal('SIGUSR2');
   assert.notEqual(await broker.ended, 0);
-  assert.match(broker.said, /a defect/);
+  assert.match(broker.said, /an internal error/);
   assert.ok(!broker.said.includes(MARK), broker.said);
 });
 
-test('a start that is refused does not say the secret that was wrong', { timeout: 120_000 }, async (t) => {
+test('a startup failure does not print the invalid secret', { timeout: 120_000 }, async (t) => {
   const data = temporaryFolder(t);
   const settings = [
     'listeners=SASL_SSL://127.0.0.1:0',

@@ -9,13 +9,13 @@ import { Serving, temporaryFolder } from './serving-fixture.ts';
 const ARGS = ['--secure', '--listen', '127.0.0.1:0'];
 
 test(
-  'the first start says how to connect, and what it wrote for that works; the second says nothing',
+  'prints connection instructions on the first startup only, and the generated client config works',
   { timeout: 240_000 },
   async (t) => {
     const data = temporaryFolder(t);
     const first = new Serving(t, data, ...ARGS);
     const address = await first.ready();
-    assert.match(first.said, /Ready configurations/);
+    assert.match(first.said, /Client configs for it are in/);
     const password = readFileSync(join(data, 'security/admin.password'), 'utf8').trim();
     assert.ok(!first.said.includes(password));
     const written = pathToFileURL(join(data, 'security/client.mjs')).href;
@@ -28,17 +28,17 @@ test(
     }
     {
       await using open = connect({ brokers: [address], requestTimeout: 2000 });
-      await assert.rejects(open.admin.topics.list(), 'nobody gets in without TLS');
+      await assert.rejects(open.admin.topics.list(), 'plaintext connections are rejected');
     }
     await first.stop();
     const second = new Serving(t, data, ...ARGS);
     await second.ready();
-    assert.doesNotMatch(second.said, /Ready configurations/);
+    assert.doesNotMatch(second.said, /Client configs for it are in/);
   },
 );
 
 test(
-  'where another one is administrator already it does not start, says what to do, and leaves nothing behind',
+  'fails with advice and removes new files if the admin user exists but its password is unknown',
   { timeout: 240_000 },
   async (t) => {
     const data = temporaryFolder(t);
@@ -59,8 +59,8 @@ test(
   },
 );
 
-test('with other listeners it does not start, and says what to do', { timeout: 120_000 }, async (t) => {
+test('fails with advice if listeners is also set', { timeout: 120_000 }, async (t) => {
   const refused = new Serving(t, temporaryFolder(t), ...ARGS, '--set', 'listeners=PLAINTEXT://:9092');
   assert.equal(await refused.ended, 2);
-  assert.match(refused.said, /leave out the setting listeners and use --listen/);
+  assert.match(refused.said, /Remove the config listeners and use --listen/);
 });

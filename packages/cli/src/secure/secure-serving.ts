@@ -35,7 +35,7 @@ export function secureProblem({ given }: BrokerSettings): string | undefined {
   const own = ['listeners', 'advertised.listeners'].find((name) => given.has(name));
   return own === undefined
     ? undefined
-    : `--secure makes the listener itself: leave out the setting ${own} and use --listen and --advertise.`;
+    : `--secure defines the listener. Remove the config ${own} and use --listen and --advertise instead.`;
 }
 
 export function secureServing(options: {
@@ -83,9 +83,9 @@ const tokenKey = ({ authority }: SecurityFolder): string =>
   createHmac('sha256', authority.key).update('delegation tokens').digest('base64url');
 
 const unknownAdmin = ({ path }: SecurityFolder): string =>
-  `there is a user "${ADMIN}" already, and ${path} does not have his password. ` +
-  `In a cluster, copy ca.pem, ca.key and admin.password there from that folder of a broker that was started with --secure, so that all have one authority; ` +
-  `else write his password to ${path}/admin.password. Then start again.`;
+  `the user "${ADMIN}" already exists, but its password is not in ${path}. ` +
+  `In a cluster, copy ca.pem, ca.key and admin.password there from the security directory of another broker, so that all brokers share one CA. ` +
+  `Otherwise, write the password to ${path}/admin.password. Then restart the broker.`;
 
 /** Renews the certificate periodically. The broker reloads it when the file changes. */
 function keepFresh(folder: SecurityFolder, hosts: readonly string[], clock: Clock, logger: Logger): void {
@@ -93,11 +93,11 @@ function keepFresh(folder: SecurityFolder, hosts: readonly string[], clock: Cloc
     try {
       if (folder.renew(hosts, clock.now()))
         logger.info(
-          { validUntil: folder.certificate.validToDate.toISOString() },
-          "the broker's certificate was worn and has been renewed",
+          { event: 'tls.certificate_renewed', validUntil: folder.certificate.validToDate.toISOString() },
+          'broker certificate was near expiry and has been renewed',
         );
     } catch (error) {
-      logger.error({ err: error }, "the broker's certificate could not be renewed");
+      logger.error({ event: 'tls.certificate_renewal_failed', err: error }, 'broker certificate renewal failed');
     }
     keepFresh(folder, hosts, clock, logger);
   });

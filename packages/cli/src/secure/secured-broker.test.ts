@@ -15,7 +15,7 @@ function as(connection: TestConnection, username: string, password: string): Kaf
   return connect({ brokers, tls: tls!, sasl: { mechanism: 'SCRAM-SHA-512', username, password } });
 }
 
-test('who has a name and a right gets in, and nobody else', { timeout: 120_000 }, async () => {
+test('allows a request only with valid credentials and a matching ACL', { timeout: 120_000 }, async () => {
   await using broker = await startBroker({ secure: true, topics: { orders: 1, invoices: 1 } });
   await using admin = connect(broker.connection);
   await admin.admin.users.set({ user: 'billing', password: 'a password', mechanism: 'SCRAM-SHA-512' });
@@ -38,7 +38,7 @@ test('who has a name and a right gets in, and nobody else', { timeout: 120_000 }
 });
 
 test(
-  'brokers reach each other through TLS, too: a transaction over all of them is read',
+  'commits a transaction across three brokers that use TLS between them',
   { timeout: 120_000 },
   async () => {
     const partitions = 6;

@@ -19,17 +19,17 @@ function prepared(t: TestContext): SecurityFolder {
   return folder;
 }
 
-test("what holds a secret is the owner's alone", { skip: process.platform === 'win32' }, (t) => {
+test('makes secret files accessible only to the owner', { skip: process.platform === 'win32' }, (t) => {
   const folder = prepared(t);
   writeConnectFiles(folder, 'localhost:9092');
   const mode = (path: string): string => (statSync(path).mode & 0o777).toString(8);
   assert.equal(mode(folder.path), '700');
   const others = readdirSync(folder.path).filter((name) => mode(folder.file(name)) !== '600');
-  assert.deepEqual(others, ['ca.pem'], 'the certificate of the authority is for everybody');
+  assert.deepEqual(others, ['ca.pem'], 'only the CA certificate is world-readable');
   assert.doesNotMatch(readFileSync(folder.file('ca.pem'), 'utf8'), /PRIVATE/);
 });
 
-test('a second start finds the same authority, certificate and password', (t) => {
+test('keeps the CA, certificate and password on a second startup', (t) => {
   const folder = prepared(t);
   const contents = (): string[] =>
     readdirSync(folder.path).map((name) => readFileSync(folder.file(name), 'utf8'));
@@ -38,7 +38,7 @@ test('a second start finds the same authority, certificate and password', (t) =>
   assert.deepEqual(contents(), before);
 });
 
-test('a worn certificate is renewed, by the same authority and for the same hosts', (t) => {
+test('renews a certificate near expiry with the same CA and hosts', (t) => {
   const folder = prepared(t);
   const { authority, certificate } = folder;
   const worn = NOW + (BROKER_DAYS - RENEWED_DAYS_BEFORE) * DAY_MS;
@@ -49,21 +49,21 @@ test('a worn certificate is renewed, by the same authority and for the same host
   assert.deepEqual(folder.authority, authority);
 });
 
-test('another host name needs another certificate, and keeps the names of before', (t) => {
+test('reissues the certificate for a new host name and keeps the existing names', (t) => {
   const folder = prepared(t);
   assert.equal(folder.renew(['localhost'], NOW), false);
   assert.equal(folder.renew(['kafka.example'], NOW), true);
   assert.deepEqual(hostsOf(folder.certificate), [...HOSTS, 'kafka.example']);
 });
 
-test('the hosts of this machine, each once, and none that stands for all', () => {
+test('lists local hosts without duplicates or wildcard addresses', () => {
   const hosts = ownHosts('0.0.0.0', 'Kafka.example', '0:0:0:0:0:0:0:1');
   assert.ok(['localhost', '127.0.0.1', '::1', 'kafka.example'].every((host) => hosts.includes(host)));
   assert.ok(!hosts.includes('0.0.0.0'));
   assert.equal(new Set(hosts).size, hosts.length);
 });
 
-test('profiles that were added to those of the broker are there after its next start', (t) => {
+test('keeps user-added profiles across a restart', (t) => {
   const folder = prepared(t);
   const path = folder.file('profiles.json');
   writeConnectFiles(folder, 'localhost:9092');
@@ -80,7 +80,7 @@ test('profiles that were added to those of the broker are there after its next s
   assert.deepEqual(Object.keys(readProfiles(path).profiles), ['admin']);
 });
 
-test('how to connect is said without a password', (t) => {
+test('the connection instructions contain no password', (t) => {
   const folder = prepared(t);
   assert.ok(!howToConnect(folder, 'localhost:9092').includes(folder.password));
 });

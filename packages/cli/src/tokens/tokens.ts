@@ -5,6 +5,7 @@ import type { Command } from 'commander';
 import type { Admin } from '@moldau/client/admin/admin.ts';
 import type { DelegationToken } from '@moldau/client/admin/tokens/delegation-tokens.ts';
 import { notFound } from '../command/command-failure.ts';
+import { otherName } from '../command/other-name.ts';
 import { clientCommand, runs, type CommandContext } from '../command/client-command.ts';
 import { timeText } from '../output/number-text.ts';
 import { nameOfPrincipal, principalFrom } from '../rules/phrase.ts';
@@ -20,11 +21,12 @@ interface CreateOptions {
 export function addTokensCreate(parent: Command): void {
   clientCommand(parent, 'create')
     .description(
-      'Make a delegation token. Who has its id and secret logs in as its owner by SCRAM (tokenauth=true), until it ends.',
+      'Create a delegation token. Until it expires, a client can use its id and secret to ' + 'authenticate as the owner with SCRAM (tokenauth=true).',
     )
-    .option('--owner <user>', 'for whom (default: who asks)')
-    .option('--renewer <user>', 'who else may renew and end it; may be repeated', gatherList)
-    .option('--lasts <duration>', 'how long at most, however often it is renewed', parseDuration)
+    .option('--owner <user>', 'the token\'s owner (default: the authenticated user)')
+    .option('--renewer <user>', 'another user that may renew and expire the token; may be repeated', gatherList)
+    .addOption(otherName('--lasts', 'maxLifetime', parseDuration))
+.option('--max-lifetime <duration>', 'maximum lifetime, regardless of renewals', parseDuration)
     .action(
       runs<CreateOptions>(async (context, { owner, renewer, lasts }) => {
         const { tokens } = await context.admin();
@@ -40,11 +42,11 @@ export function addTokensCreate(parent: Command): void {
           tables: [
             {
               fields: [
-                ['id, the user name', token.tokenId],
-                ['secret, the password', secret],
-                ['for', nameOfPrincipal(token.owner)],
-                ['to be renewed until', timeText(token.expiresAt)],
-                ['ends', timeText(token.maxAt)],
+                ['id (user name)', token.tokenId],
+                ['secret (password)', secret],
+                ['owner', nameOfPrincipal(token.owner)],
+                ['expires', timeText(token.expiresAt)],
+                ['max lifetime until', timeText(token.maxAt)],
               ],
             },
           ],
@@ -61,7 +63,7 @@ export function addTokensList(parent: Command): void {
         data: tokens.map(shown),
         tables: [
           {
-            columns: ['token', { head: 'for', shrinkTo: 12 }, 'to be renewed until', 'ends'],
+            columns: ['token', { head: 'owner', shrinkTo: 12 }, 'expires', 'max lifetime until'],
             rows: tokens.map(({ tokenId, owner, expiresAt, maxAt }) => [
               tokenId,
               nameOfPrincipal(owner),
@@ -78,7 +80,7 @@ export function addTokensList(parent: Command): void {
 
 export function addTokensRenew(parent: Command): void {
   clientCommand(parent, 'renew <id>')
-    .option('--for <duration>', 'from now on (default: as long as the brokers allow)', parseDuration)
+    .option('--for <duration>', 'new validity period, starting now (default: the longest that the brokers allow)', parseDuration)
     .action(
       runs<{ readonly for?: number }>(async (context, options, id: string) => {
         const { tokens } = await context.admin();
@@ -86,20 +88,20 @@ export function addTokensRenew(parent: Command): void {
         const until = await tokens.renew(await secretOf(tokens, context, id), { ...context.call, ...period });
         await context.output.show({
           data: { id, until },
-          tables: [`${id} is to be renewed until ${timeText(until)}`],
+          tables: [`${id} now expires at ${timeText(until)}`],
         });
       }),
     );
 }
 
 export function addTokensEnd(parent: Command): void {
-  clientCommand(parent, 'end <id>')
-    .description('End a delegation token now: nobody logs in with it any more.')
+  clientCommand(parent, 'expire <id>')
+    .description('Expire a delegation token immediately, so that it can no longer be used to authenticate.')
     .action(
       runs(async (context, _options, id: string) => {
         const { tokens } = await context.admin();
         await tokens.expire(await secretOf(tokens, context, id), context.call);
-        await context.output.show({ data: { ended: id }, tables: [`${id} has ended`] });
+        await context.output.show({ data: { ended: id }, tables: [`${id} has expired`] });
       }),
     );
 }
@@ -113,6 +115,6 @@ function shown(token: DelegationToken): Omit<DelegationToken, 'hmac'> {
 async function secretOf(tokens: Admin['tokens'], { call }: CommandContext, id: string): Promise<Uint8Array> {
   const token = (await tokens.list(call)).find(({ tokenId }) => tokenId === id);
   if (token === undefined)
-    throw notFound(`There is no delegation token ${id}.`, '"moldau tokens list" shows those you may see.');
+    throw notFound(`There is no delegation token ${id}.`, '"moldau tokens list" lists the tokens that you may see.');
   return token.hmac;
 }

@@ -7,18 +7,18 @@ import { countFrom } from '../values/count.ts';
 export function addTopicsAddPartitions(parent: Command): void {
   destructive(clientCommand(parent, 'add-partitions <topic>'))
     .description(
-      'Give a topic more partitions. Records with a key may go to another partition than before, so their order is lost across the change; ' +
-        'partitions are never taken away again.',
+      'Add partitions to a topic. Keys may then map to different partitions, so per-key ordering is lost across the change. ' +
+        'Partitions cannot be removed.',
     )
-    .requiredOption('-n, --total <n>', 'how many there are to be afterwards', countFrom(1, 100_000))
-    .option('--dry-run', 'only check whether it could be done')
+    .requiredOption('-n, --total <n>', 'the new total number of partitions', countFrom(1, 100_000))
+    .option('--dry-run', 'validate without changing anything')
     .action(
       runs<{ total: number; dryRun?: boolean }>(async (context, options, topic: string) => {
         const admin = await context.admin();
         const { partitions } = await admin.topics.describe(topic, context.call);
         if (options.dryRun !== true) {
           await context.confirm(
-            `Topic ${topic} will have ${options.total} partitions instead of ${partitions.length}: keys may move, and there is no way back.`,
+            `Topic ${topic} will have ${options.total} partitions instead of ${partitions.length}. Keys ` + 'may move, and this cannot be undone.',
           );
         }
         await admin.topics.addPartitions(

@@ -15,17 +15,17 @@ interface AlterOptions {
 
 export function addTopicsAlter(parent: Command): void {
   clientCommand(parent, 'alter <topics...>')
-    .option('-c, --config <name=value>', 'set a setting; may be repeated', gatherPairs)
-    .option('-u, --unset <name>', 'give a setting its default back; may be repeated', gatherList)
-    .option('--dry-run', 'only check whether it could be done')
+    .option('-c, --config <name=value>', 'set a config; may be repeated', gatherPairs)
+    .option('-u, --unset <name>', 'reset a config to its default; may be repeated', gatherList)
+    .option('--dry-run', 'validate without changing anything')
     .action(
       runs<AlterOptions>(async (context, options, given: string[]) => {
         if (options.config === undefined && options.unset === undefined) {
           const setting = given.find((text) => text.includes('='));
           throw usageFailure(
-            'Nothing is to be changed: give --config or --unset.',
+            'No change was specified. Pass --config or --unset.',
             setting === undefined
-              ? 'More partitions: "moldau topics add-partitions".'
+              ? 'To add partitions, use "moldau topics add-partitions".'
               : `For example --config ${setting}.`,
           );
         }

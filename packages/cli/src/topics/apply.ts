@@ -19,11 +19,11 @@ interface ApplyOptions {
 export function addTopicsApply(parent: Command): void {
   destructive(clientCommand(parent, 'apply'))
     .description(
-      'Make topics as a YAML file declares them. Shows what that takes, and asks before a topic is deleted or gets more partitions.',
+      'Create, update and delete topics to match a YAML file. Shows the plan, and asks for ' + 'confirmation before deleting a topic or adding partitions.',
     )
-    .requiredOption('-f, --file <file>', 'the file; - for standard input')
-    .option('--dry-run', 'only show what would be done')
-    .option('--exit-code', 'with --dry-run: end with 6 where something would be done')
+    .requiredOption('-f, --file <file>', 'the YAML file; - for standard input')
+    .option('--dry-run', 'show the plan without applying it')
+    .option('--exit-code', 'with --dry-run: exit with 6 if the plan has changes')
     .addHelpText(
       'after',
       '\nA file:\n  topics:\n    orders: { partitions: 12, configs: { retention.ms: 604800000 } }\n    old-orders: { absent: true }',
@@ -55,30 +55,30 @@ function readFile(file: string): string {
   try {
     return readFileSync(file === '-' ? 0 : file, 'utf8');
   } catch (error) {
-    throw usageFailure(`The file cannot be read: ${(error as Error).message}`);
+    throw usageFailure(`Cannot read the file: ${(error as Error).message}`);
   }
 }
 
 function viewOf(steps: readonly TopicStep[], terminal: Terminal, what: string): View {
   const lines = steps.map((step) => {
-    const { sign, look } = MARKS[step.step];
-    return terminal.style(look, `${sign} ${stepText(step)}`);
+    const { sign, style } = MARKS[step.step];
+    return terminal.style(style, `${sign} ${stepText(step)}`);
   });
   const summary =
     steps.length === 0
-      ? 'All topics are as declared: nothing to do.'
+      ? 'All topics match the file: nothing to do.'
       : `${steps.length} step${steps.length === 1 ? '' : 's'} ${what}.`;
   return { data: steps, tables: [[...lines, summary].join('\n')] };
 }
 
 const MARKS = {
-  create: { sign: '+', look: 'green' },
-  delete: { sign: '-', look: 'red' },
-  'add-partitions': { sign: '~', look: 'yellow' },
-  'set-config': { sign: '~', look: 'yellow' },
-  'remove-config': { sign: '~', look: 'yellow' },
-  reassign: { sign: '~', look: 'yellow' },
-  refused: { sign: '!', look: 'red' },
+  create: { sign: '+', style: 'green' },
+  delete: { sign: '-', style: 'red' },
+  'add-partitions': { sign: '~', style: 'yellow' },
+  'set-config': { sign: '~', style: 'yellow' },
+  'remove-config': { sign: '~', style: 'yellow' },
+  reassign: { sign: '~', style: 'yellow' },
+  rejected: { sign: '!', style: 'red' },
 } as const;
 
 export function stepText(step: TopicStep): string {

@@ -41,7 +41,7 @@ export async function chosenTopics(
       ({ name, internal }) => pattern.test(name) && (!internal || text.startsWith('__')),
     );
     if (found.length === 0)
-      throw notFound(`No topic is like ${text}.`, '"moldau topics list" shows those there are.');
+      throw notFound(`No topic matches ${text}.`, '"moldau topics list" lists the topics.');
     for (const { name } of found) chosen.add(name);
   }
   return [...chosen];
@@ -59,6 +59,6 @@ export async function existingTopics(
   const all = new Set((await admin.topics.list({ ...call, internal: true })).map(({ name }) => name));
   const existing = names.filter((name) => all.has(name));
   if (existing.length === 0)
-    throw notFound(`There is no topic ${names.join(', ')}.`, '"moldau topics list" shows those there are.');
+    throw notFound(`There is no topic ${names.join(', ')}.`, '"moldau topics list" lists the topics.');
   return existing;
 }

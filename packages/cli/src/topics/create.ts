@@ -16,16 +16,16 @@ interface CreateOptions {
 
 export function addTopicsCreate(parent: Command): void {
   clientCommand(parent, 'create <topics...>')
-    .option('-n, --partitions <n>', "how many (default: the broker's num.partitions)", countFrom(1, 100_000))
+    .option('-n, --partitions <n>', 'number of partitions (default: the broker\'s num.partitions)', countFrom(1, 100_000))
     .addOption(otherName('-p', 'partitions', countFrom(1, 100_000)))
-    .option('-r, --replication-factor <n>', "how many replicas (default: the broker's)", countFrom(1, 32_767))
+    .option('-r, --replication-factor <n>', 'replication factor (default: the broker\'s)', countFrom(1, 32_767))
     .option(
       '-c, --config <name=value>',
-      'a setting, such as retention.ms=3600000; may be repeated',
+      'a topic config, such as retention.ms=3600000; may be repeated',
       gatherPairs,
     )
-    .option('--if-not-exists', 'a topic that exists is no failure')
-    .option('--dry-run', 'only check whether it could be done')
+    .option('--if-not-exists', 'do not fail if a topic already exists')
+    .option('--dry-run', 'validate without creating anything')
     .addHelpText('after', '\nExample:\n  moldau topics create orders -n 12 -c cleanup.policy=compact')
     .action(
       runs<CreateOptions>(async (context, options, names: string[]) => {
@@ -43,7 +43,7 @@ export function addTopicsCreate(parent: Command): void {
         );
         const existing = [...results].filter(({ error }) => error?.code === 'TOPIC_ALREADY_EXISTS');
         const forgiven = options.ifNotExists === true && existing.length === results.errors.length;
-        if (forgiven) for (const { item } of existing) context.note(`Topic ${item} exists already.`);
+        if (forgiven) for (const { item } of existing) context.note(`Topic ${item} already exists.`);
         const outcome = forgiven
           ? {
               done: [...results].flatMap(({ item, value }) => (value === undefined ? [] : { item, value })),

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseDeclaredTopics } from './declared-topics.ts';
 
-test('topics as a file declares them', () => {
+test('parses a map of topics across several documents', () => {
   const text = `
 topics:
   orders:
@@ -25,7 +25,7 @@ topics: { second: { replicationFactor: 3 } }
   ]);
 });
 
-test('a list of topics with names is as good', () => {
+test('parses a list of named topics', () => {
   assert.deepEqual(
     parseDeclaredTopics('topics:\n- name: orders\n  partitions: 3\n- name: old\n  absent: true\n', 'f'),
     [
@@ -35,14 +35,14 @@ test('a list of topics with names is as good', () => {
   );
 });
 
-test('what is wrong is named with its place', () => {
+test('rejects an invalid file and names the invalid field', () => {
   const refused: readonly (readonly [string, RegExp])[] = [
-    ['topics: [a', /topics.yaml is no YAML/],
+    ['topics: [a', /topics.yaml is not valid YAML/],
     ['orders: {}', /has no "topics:"/],
     ['topics: [ { nam: a } ]', /entry 1 of "topics:" has no name/],
-    ['topics: { a: { partition: 3 } }', /topic a: "partition" is not known; known are partitions/],
-    ['topics: { a: { partitions: 0 } }', /topic a: partitions is no whole number above 0/],
-    ['topics: { a: { configs: { retention: { ms: 1 } } } }', /configs: retention is no single value/],
+    ['topics: { a: { partition: 3 } }', /topic a: unknown field "partition". Valid fields: partitions/],
+    ['topics: { a: { partitions: 0 } }', /topic a: partitions must be a positive integer/],
+    ['topics: { a: { configs: { retention: { ms: 1 } } } }', /configs: retention must be a single value/],
     ['topics: { a: {} }\n---\ntopics: { a: {} }', /declares topic a twice/],
   ];
   for (const [text, expected] of refused)

@@ -24,7 +24,7 @@ export function parseDeclaredTopics(text: string, file: string): readonly Declar
   if (!Array.isArray(documents)) throw usageFailure(`${file} is empty.`);
   for (const document of documents) {
     const [problem] = document.errors;
-    if (problem !== undefined) throw usageFailure(`${file} is no YAML: ${problem.message}`);
+    if (problem !== undefined) throw usageFailure(`${file} is not valid YAML: ${problem.message}`);
     const content: unknown = document.toJS();
     const topics = isObject(content) ? content.topics : undefined;
     for (const [topic, value] of entriesOf(topics, file))
@@ -43,7 +43,7 @@ function entriesOf(topics: unknown, file: string): readonly (readonly [string, u
   if (isObject(topics)) return Object.entries(topics);
   if (!Array.isArray(topics)) {
     throw usageFailure(
-      `${file} has no "topics:" with names of topics below it.`,
+      `${file} has no "topics:" section.`,
       'For example: topics: { orders: { partitions: 3, configs: { retention.ms: 604800000 } } }',
     );
   }
@@ -57,10 +57,10 @@ function entriesOf(topics: unknown, file: string): readonly (readonly [string, u
 
 function declaredTopic(topic: string, value: unknown, file: string): DeclaredTopic {
   const at = `${file}: topic ${topic}`;
-  if (!isObject(value)) throw usageFailure(`${at} is neither empty nor has fields such as "partitions: 3".`);
+  if (!isObject(value)) throw usageFailure(`${at} must be empty or have fields such as "partitions: 3".`);
   for (const name of Object.keys(value)) {
     if (!KNOWN.includes(name))
-      throw usageFailure(`${at}: "${name}" is not known; known are ${KNOWN.join(', ')}.`);
+      throw usageFailure(`${at}: unknown field "${name}". Valid fields: ${KNOWN.join(', ')}.`);
   }
   const { partitions, replicationFactor, configs, removeOtherConfigs, absent } = value;
   return {
@@ -78,14 +78,14 @@ function declaredTopic(topic: string, value: unknown, file: string): DeclaredTop
 }
 
 function settings(value: unknown, at: string): Record<string, string | null> {
-  if (!isObject(value)) throw usageFailure(`${at} is no list of "name: value".`);
+  if (!isObject(value)) throw usageFailure(`${at} must be a map of "name: value" entries.`);
   return Object.fromEntries(
     Object.entries(value).map(([name, each]) => {
       if (Array.isArray(each)) return [name, each.map(String).join(',')];
       if (each === null) return [name, null];
       if (typeof each === 'object')
         throw usageFailure(
-          `${at}: ${name} is no single value. A name with dots is written as one: "retention.ms: 1".`,
+          `${at}: ${name} must be a single value. Write a dotted name as one key: "retention.ms: 1".`,
         );
       return [name, typeof each === 'string' ? each : JSON.stringify(each)];
     }),
@@ -94,12 +94,12 @@ function settings(value: unknown, at: string): Record<string, string | null> {
 
 function positive(value: unknown, at: string): number {
   if (typeof value === 'number' && Number.isSafeInteger(value) && value > 0) return value;
-  throw usageFailure(`${at} is no whole number above 0.`);
+  throw usageFailure(`${at} must be a positive integer.`);
 }
 
 function flag(value: unknown, at: string): boolean {
   if (typeof value === 'boolean') return value;
-  throw usageFailure(`${at} is neither true nor false.`);
+  throw usageFailure(`${at} must be true or false.`);
 }
 
 function isObject(value: unknown): value is Record<string, unknown> {

@@ -8,7 +8,7 @@ import { chosenTopics, existingTopics } from './chosen-topics.ts';
 
 export function addTopicsDelete(parent: Command): void {
   destructive(clientCommand(parent, 'delete <topics...>'))
-    .description('Delete topics with all their records, by name or pattern (test-*).')
+    .description('Delete topics and all their records, by name or pattern (test-*).')
     .action(
       runs(async (context, _options, given: string[]) => {
         const admin = await context.admin();

@@ -20,9 +20,9 @@ interface DescribedTopic extends TopicDescription {
 export function addTopicsDescribe(parent: Command): void {
   clientCommand(parent, 'describe <topics...>')
     .description(
-      'Show partitions, replicas, offsets and own settings of topics, by name or pattern (orders-*).',
+      'Show the partitions, replicas, offsets and config overrides of topics, by name or pattern (orders-*).',
     )
-    .option('--all-configs', 'all settings, not only those of the topic itself')
+    .option('--all-configs', 'show all configs, not only the topic\'s overrides')
     .action(
       runs<{ allConfigs?: boolean }>(async (context, options, given: string[]) => {
         const admin = await context.admin();
@@ -55,7 +55,7 @@ async function withDetails(
   );
   if (out.length > 0)
     context.note(
-      `${namesText('partition', out)} ${out.length === 1 ? 'is' : 'are'} out of service: "moldau doctor" tells more.`,
+      `${namesText('partition', out)} ${out.length === 1 ? 'is' : 'are'} offline. Run "moldau ` + 'doctor" for details.',
     );
   const [starts, ends, configs] = await Promise.all([
     admin.offsets.list(
@@ -134,5 +134,5 @@ function recordsText({ offsets }: DescribedTopic): string {
   const unknown = offsets.length - known.length;
   return unknown === 0
     ? count
-    : `${count}, and those of ${countOf(unknown, 'partition')} that cannot be asked`;
+    : `${count}, excluding ${countOf(unknown, 'partition')} that could not be queried`;
 }

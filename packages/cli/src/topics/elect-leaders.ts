@@ -12,21 +12,21 @@ const NOTHING_TO_DO = new Set(['ELECTION_NOT_NEEDED']);
 export function addTopicsElectLeaders(parent: Command): void {
   destructive(clientCommand(parent, 'elect-leaders [partitions...]'))
     .description(
-      'Make the first replica of partitions their leader again: of topics, of single partitions (orders:3), or of --all.',
+      'Make the preferred (first) replica the leader, for whole topics, single partitions (orders:3) or --all.',
     )
-    .option('--all', 'of all topics')
-    .option('--unclean', 'where no replica in sync is left: take one that lacks records, which are lost')
+    .option('--all', 'all partitions of all topics')
+    .option('--unclean', 'if no in-sync replica is available, elect an out-of-sync one; records that it lacks are lost')
     .action(
       runs<{ all?: boolean; unclean?: boolean }>(async (context, options, given: string[]) => {
         if ((options.all === true) === given.length > 0)
           throw usageFailure(
-            'Of which partitions? Name topics, or partitions such as orders:3, or give --all.',
+            'No partitions were specified. Pass topics, partitions such as orders:3, or --all.',
           );
         const admin = await context.admin();
         const partitions =
           options.all === true ? ('all' as const) : await partitionsOf(admin, given, context.call);
         if (options.unclean === true)
-          await context.confirm('Records that the new leaders do not have are lost.');
+          await context.confirm('Records that the new leaders do not have will be lost.');
         const type = options.unclean === true ? 'unclean' : 'preferred';
         const results = await admin.reassignments.electLeaders(type, partitions, context.call);
         const outcomes = [...results].map(({ item, error }) => ({
@@ -44,7 +44,7 @@ export function addTopicsElectLeaders(parent: Command): void {
               {
                 columns: [{ head: 'topic', shrinkTo: 20 }, 'partition', 'leader'],
                 rows: shown.map(({ topic, partition, outcome }) => [topic, partition, outcome]),
-                empty: 'No partition needed another leader.',
+                empty: 'No partition needed a new leader.',
               },
             ],
           });

@@ -8,7 +8,7 @@ import { chosenTopics, existingTopics } from './chosen-topics.ts';
 
 export function addTopicsEmpty(parent: Command): void {
   destructive(clientCommand(parent, 'empty <topics...>'))
-    .description('Delete all records of topics that are there now. The topics stay, and their offsets go on.')
+    .description('Delete all current records of topics. The topics remain, and offsets are not reset.')
     .action(
       runs(async (context, _options, given: string[]) => {
         const admin = await context.admin();
@@ -38,7 +38,7 @@ export function addTopicsEmpty(parent: Command): void {
             data: emptied,
             tables: [
               {
-                columns: [{ head: 'topic', shrinkTo: 20 }, 'partition', 'goes on at'],
+                columns: [{ head: 'topic', shrinkTo: 20 }, 'partition', 'start offset'],
                 rows: emptied.map(({ topic, partition, startOffset }) => [topic, partition, startOffset]),
               },
             ],

@@ -6,9 +6,9 @@ import { isPattern, patternOf } from './chosen-topics.ts';
 
 export function addTopicsList(parent: Command): void {
   clientCommand(parent, 'list [pattern]')
-    .description('List topics: all, or those like a pattern (orders-*).')
-    .option('-i, --internal', 'those that Kafka keeps for itself too')
-    .option('-q, --quiet', 'names only')
+    .description('List all topics, or those that match a pattern (orders-*).')
+    .option('-i, --internal', 'include internal topics')
+    .option('-q, --quiet', 'print names only')
     .action(
       runs<{ internal?: boolean; quiet?: boolean }>(async (context, options, pattern: string | undefined) => {
         const admin = await context.admin();
@@ -42,8 +42,8 @@ export function addTopicsList(parent: Command): void {
               ]),
               empty:
                 pattern === undefined
-                  ? 'There are no topics yet; "moldau topics create" makes one.'
-                  : `No topic is like ${pattern}.`,
+                  ? 'There are no topics yet. Create one with "moldau topics create".'
+                  : `No topic matches ${pattern}.`,
             },
           ],
         });

@@ -16,24 +16,24 @@ interface ReassignOptions {
 export function addTopicsReassign(parent: Command): void {
   destructive(clientCommand(parent, 'reassign [partitions...]'))
     .description(
-      'Move replicas to other brokers: of topics, or of single partitions (orders:3). Without --to and --cancel: show the moves under way.',
+      'Reassign the replicas of topics or single partitions (orders:3). Without --to or --cancel, ' + 'list the reassignments in progress.',
     )
-    .option('--to <ids>', 'the brokers that are to have them, the leader first, such as 1,2,3', parseNumbers)
-    .option('--cancel', 'end the moves, and go back to where the replicas were')
+    .option('--to <ids>', 'the target brokers, preferred leader first, such as 1,2,3', parseNumbers)
+    .option('--cancel', 'cancel the reassignments and restore the previous replicas')
     .action(
       runs<ReassignOptions>(async (context, options, given: string[]) => {
         const { to, cancel } = options;
-        if (to !== undefined && cancel === true) throw usageFailure('--to and --cancel exclude each other.');
+        if (to !== undefined && cancel === true) throw usageFailure('--to and --cancel cannot be used together.');
         if (to === undefined && cancel !== true) return showMoves(context, given);
         if (given.length === 0)
-          throw usageFailure('Which partitions? Name topics, or partitions such as orders:3.');
+          throw usageFailure('No partitions were specified. Pass topics, or partitions such as orders:3.');
         const admin = await context.admin();
         const partitions = await partitionsOf(admin, given, context.call);
         const what = `${partitions.length} partition${partitions.length === 1 ? '' : 's'}`;
         await context.confirm(
           to === undefined
-            ? `The moves of ${what} will be ended.`
-            : `${what} will be copied to broker${to.length === 1 ? '' : 's'} ${to.join(', ')}, and removed elsewhere.`,
+            ? `The reassignment of ${what} will be cancelled.`
+            : `${what} will be copied to broker${to.length === 1 ? '' : 's'} ${to.join(', ')} and removed ` + 'from other brokers.',
         );
         const replicas = to ?? null;
         const results = await admin.reassignments.alter(
@@ -46,10 +46,10 @@ export function addTopicsReassign(parent: Command): void {
           ({ topic, partition }) => `${topic}-${partition}`,
         );
         if (done.length > 0) {
-          const verb = to === undefined ? 'ended' : 'begun; "moldau topics reassign" shows how far they are';
+          const verb = to === undefined ? 'cancelled' : 'started; "moldau topics reassign" shows the progress';
           await context.output.show({
             data: done.map(({ item: { topic, partition } }) => ({ topic, partition, replicas })),
-            tables: [`${done.length} move${done.length === 1 ? '' : 's'} ${verb}`],
+            tables: [`${done.length} reassignment${done.length === 1 ? '' : 's'} ${verb}`],
           });
         }
         return exitCode;
@@ -74,7 +74,7 @@ async function showMoves(context: CommandContext, given: readonly string[]): Pro
           adding.join(','),
           removing.join(','),
         ]),
-        empty: 'Nothing is being moved.',
+        empty: 'No reassignments are in progress.',
       },
     ],
   });

@@ -5,7 +5,7 @@ import { newMetadataRequest, metadataRequest } from '@moldau/protocol/generated/
 import { requestHeader } from '@moldau/protocol/generated/request-header.ts';
 import { codecsOf, decodeRequest } from './exchange.ts';
 
-test('the layout of every API that Kafka has is known', async () => {
+test('has codecs for every Kafka API', async () => {
   for (const { key, name, lowestVersion, highestVersion } of APIS) {
     const codecs = await codecsOf(key);
     if (highestVersion < lowestVersion) continue;
@@ -15,7 +15,7 @@ test('the layout of every API that Kafka has is known', async () => {
   assert.equal(await codecsOf(12_345), undefined);
 });
 
-test('a request', async () => {
+test('decodes a Metadata request', async () => {
   const writer = new Writer();
   const header = {
     requestApiKey: ApiKey.Metadata,

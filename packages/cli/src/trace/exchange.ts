@@ -57,7 +57,7 @@ export async function decodeRequest(frame: Uint8Array): Promise<Decoded | undefi
   let header: RequestHeader | undefined;
   try {
     header = requestHeader.decode(reader, requestHeaderVersion(apiKey, version));
-    if (codecs === undefined) throw new Error('its layout is not known');
+    if (codecs === undefined) throw new Error('no codec for this API');
     const message = codecs.request.decode(reader, version);
     return { ...identity(header), api: api.name, message, problem: undefined, bytes: frame.length + 4 };
   } catch (error) {
@@ -93,7 +93,7 @@ export async function decodeResponse(frame: Uint8Array, request: Decoded): Promi
   const version = refused ? 0 : request.version;
   const known = { apiKey, api, version, correlationId, clientId, bytes: frame.length + 4 };
   try {
-    if (codecs === undefined) throw new Error('its layout is not known');
+    if (codecs === undefined) throw new Error('no codec for this API');
     const reader = new Reader(frame);
     responseHeader.decode(reader, responseHeaderVersion(apiKey, version));
     return { ...known, message: codecs.response.decode(reader, version), problem: undefined };

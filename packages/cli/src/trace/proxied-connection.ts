@@ -113,7 +113,7 @@ export async function* frames(source: AsyncIterable<Uint8Array>): AsyncGenerator
     while (bytes.length >= 4) {
       const size = new DataView(bytes.buffer, bytes.byteOffset).getInt32(0);
       if (size < 0 || size > MAX_FRAME_BYTES) {
-        throw new Error(`a frame of ${size} bytes: that is no Kafka protocol (TLS, HTTP?)`);
+        throw new Error(`invalid frame size ${size}: the peer is not using the Kafka protocol (TLS or HTTP?)`);
       }
       wanted = size + 4;
       if (bytes.length < wanted) break;

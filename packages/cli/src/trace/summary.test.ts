@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { ApiKey } from '@moldau/protocol';
 import { apiKeyOf, errorsIn, jsonOf, learnTopicNames, summaryOf } from './summary.ts';
 
-test('topics, partitions, sizes and offsets', () => {
+test('summarizes topics, partitions, sizes and offsets', () => {
   const request = {
     acks: -1,
     timeoutMs: 30_000,
@@ -18,7 +18,7 @@ test('topics, partitions, sizes and offsets', () => {
   assert.equal(summaryOf(ApiKey.Fetch, fetch), 'a-0@7 a-1@7 a-2@7 a-3@7 and 2 more');
 });
 
-test('errors come first, with how often they come', () => {
+test('lists errors first, with their counts', () => {
   const response = {
     throttleTimeMs: 0,
     responses: [
@@ -35,13 +35,13 @@ test('errors come first, with how often they come', () => {
   assert.deepEqual([...errorsIn(response)], [[6, 2]]);
 });
 
-test('secrets are never shown', () => {
+test('masks secrets', () => {
   const message = { authBytes: Buffer.from('\0user\0secret'), mechanism: 'PLAIN' };
   assert.equal(summaryOf(ApiKey.SaslAuthenticate, message), 'authBytes=***  mechanism=PLAIN');
   assert.deepEqual(jsonOf(message), { authBytes: '***', mechanism: 'PLAIN' });
 });
 
-test('as JSON: ids as text, bytes by their number, errors by name', () => {
+test('JSON output shows ids as text, bytes as lengths and errors by name', () => {
   assert.deepEqual(
     jsonOf({
       topicId: new Uint8Array(16),
@@ -60,7 +60,7 @@ test('as JSON: ids as text, bytes by their number, errors by name', () => {
   assert.equal(apiKeyOf('none'), undefined);
 });
 
-test('a topic that is known by its id has its name once a message told it', () => {
+test('shows a topic\'s name instead of its id once a message has contained both', () => {
   const topicId = new Uint8Array(16).fill(7);
   const fetch = { topics: [{ topic: '', topicId, partitions: [{ partition: 0, fetchOffset: 3 }] }] };
   const names = new Map<string, string>();

@@ -24,13 +24,13 @@ interface TraceOptions {
 export function addTrace(parent: Command): void {
   clientCommand(parent, 'trace')
     .description(
-      'Stand between clients and brokers and show every request and response. Let the client connect to the address that is printed; ' +
-        'addresses of all brokers in answers are changed, so that everything passes here. To the client it speaks without TLS.',
+      'Run a proxy between clients and brokers that prints every request and response. Point the client at the printed address. ' +
+        'Broker addresses in responses are rewritten so that all traffic passes through the proxy. The client side does not use TLS.',
     )
-    .option('--listen <host:port>', 'where clients connect to (port 0: any free one)', 'localhost:0')
+    .option('--listen <host:port>', 'the proxy\'s listen address (port 0 picks a free port)', 'localhost:0')
     .option('-a, --api <name>', 'only this API (produce, fetch, …); may be repeated', gatherList)
     .option('--errors', 'only responses with an error')
-    .option('--full', 'whole messages, not summaries')
+    .option('--full', 'print whole messages instead of summaries')
     .action(
       runs<TraceOptions>(async (context, options) => {
         const apis = options.api?.map((name) => {
@@ -38,7 +38,7 @@ export function addTrace(parent: Command): void {
           if (key === undefined)
             throw usageFailure(
               `There is no API ${name}.`,
-              'Names are those of Kafka: produce, fetch, metadata, join-group, …',
+              'Use Kafka\'s API names: produce, fetch, metadata, join-group, …',
             );
           return key;
         });
@@ -51,7 +51,7 @@ export function addTrace(parent: Command): void {
         });
         const { host, port } = await proxy.start();
         context.note(
-          `Let the client connect to ${host}:${port}; what it says goes to ${first}. Ctrl-C ends.`,
+          `Point the client at ${host}:${port}. Requests are forwarded to ${first}. Press Ctrl-C to stop.`,
         );
         if (!context.signal.aborted) await once(context.signal, 'abort');
         await proxy.close();
@@ -62,7 +62,7 @@ export function addTrace(parent: Command): void {
 function endpointOf(text: string): Endpoint {
   const match = /^(?:\[([^\]]+)\]|([^:]+)):(\d+)$/.exec(text);
   const port = Number(match?.[3]);
-  if (match === null || port > 65_535) throw usageFailure(`"${text}" has not the form host:port.`);
+  if (match === null || port > 65_535) throw usageFailure(`"${text}" is not of the form host:port.`);
   return { host: match[1] ?? match[2]!, port };
 }
 
@@ -89,7 +89,7 @@ class TracePrinter implements TraceEvents {
   opaque(connection: number, bytes: number, direction: 'request' | 'response'): void {
     this.#event(
       connection,
-      `${direction === 'request' ? '→' : '←'} ${bytes} bytes that are no request (SASL token?)`,
+      `${direction === 'request' ? '→' : '←'} ${bytes} bytes that are not a Kafka message (SASL token?)`,
     );
   }
 

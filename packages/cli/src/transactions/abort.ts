@@ -21,16 +21,16 @@ interface AbortOptions {
 export function addTransactionsAbort(parent: Command): void {
   destructive(clientCommand(parent, 'abort <id-or-topic> [partition]'))
     .description(
-      'Abort the open transaction of a transactional id, and fence its producer: one that died, or must not go on. ' +
-        'With a topic and a partition, the transaction that hangs there, which no coordinator knows any more and "moldau transactions list --hanging" shows: ' +
-        'consumers of committed records wait at it for ever.',
+      'Abort the open transaction of a transactional id and fence its producer, for example after the producer has crashed. ' +
+        'With a topic and a partition, abort a hanging transaction, which "moldau transactions list --hanging" finds. ' +
+        'A hanging transaction is unknown to its coordinator and blocks read_committed consumers indefinitely.',
     )
-    .option('--start <offset>', 'in a partition: the transaction that begins there', countFrom(0))
-    .option('--producer <id>', 'in a partition: the transaction of this producer id', countFrom(0))
+    .option('--start <offset>', 'select the hanging transaction that starts at this offset', countFrom(0))
+    .option('--producer <id>', 'select the hanging transaction of this producer id', countFrom(0))
     .action(
       runs<AbortOptions>(async (context, options, name: string, partition: string | undefined) => {
         if (partition === undefined) return abortById(context, options, name);
-        if (!/^\d+$/.test(partition)) throw usageFailure(`"${partition}" is no number of a partition.`);
+        if (!/^\d+$/.test(partition)) throw usageFailure(`"${partition}" is not a partition number.`);
         return abortHanging(context, options, { topic: name, partition: Number(partition) });
       }),
     );
@@ -39,20 +39,20 @@ export function addTransactionsAbort(parent: Command): void {
 async function abortById(context: CommandContext, options: AbortOptions, id: string): Promise<void> {
   if (options.start !== undefined || options.producer !== undefined)
     throw usageFailure(
-      '--start and --producer are for a transaction in a partition.',
-      `Name it: moldau transactions abort ${id} PARTITION.`,
+      '--start and --producer require a topic and a partition.',
+      `Usage: moldau transactions abort ${id} PARTITION.`,
     );
   const { transactions } = await context.admin();
   // Describe the id first, because fencing an unknown id would create it.
   const { state, partitions } = await transactions.describe(id, context.call);
   if (state !== 'Ongoing')
     throw notFound(
-      `No transaction of ${id} is open: its state is ${state}.`,
-      '"moldau transactions list --state Ongoing" shows those that are.',
+      `${id} has no open transaction: its state is ${state}.`,
+      '"moldau transactions list --state Ongoing" lists the open transactions.',
     );
   const places = partitions.map(({ topic, partition }) => `${topic}-${partition}`);
   await context.confirm(
-    `The transaction of ${id} will be aborted: its records in ${places.join(', ') || 'no partition'} are lost, and its producer is fenced.`,
+    `The transaction of ${id} will be aborted. Its records in ` + `${places.join(', ') || 'no partition'} will be discarded, and its producer will be fenced.`,
   );
   await transactions.fence(id, context.call);
   await context.output.show({
@@ -72,7 +72,7 @@ async function abortHanging(
   await refuseKnown(context, admin, place, producer.producerId);
   const { producerId, producerEpoch, coordinatorEpoch, transactionStart } = producer;
   await context.confirm(
-    `The transaction of producer ${producerId} in ${topic}-${partition} from offset ${transactionStart} will be aborted: its records there are lost.`,
+    `The transaction of producer ${producerId} in ${topic}-${partition} from offset ` + `${transactionStart} will be aborted. Its records in this partition will be discarded.`,
   );
   const marked = { topic, partition, producerId, producerEpoch, coordinatorEpoch };
   await admin.transactions.abort(marked, context.call);
@@ -99,13 +99,13 @@ async function openThere(
   if (found === undefined)
     throw notFound(
       `No such transaction is open in ${where}.`,
-      '"moldau transactions list --hanging" shows those that hang.',
+      '"moldau transactions list --hanging" lists the hanging transactions.',
     );
   if (wanted.length === 1) return found;
   const starts = wanted.map(({ transactionStart }) => transactionStart).join(', ');
   throw usageFailure(
     `${wanted.length} transactions are open in ${where}, from offsets ${starts}.`,
-    'Say which with --start.',
+    'Select one with --start.',
   );
 }
 
@@ -124,7 +124,7 @@ async function refuseKnown(
   if (known === undefined) return;
   throw new CommandFailure(
     EXIT.failed,
-    `This transaction does not hang: ${known.transactionalId} has it open (${known.state}), and it ends with all its partitions.`,
-    `To abort all of it: moldau transactions abort ${known.transactionalId}`,
+    `This transaction is not hanging: ${known.transactionalId} has it open (${known.state}), and ` + 'it must end in all its partitions together.',
+    `To abort the whole transaction: moldau transactions abort ${known.transactionalId}`,
   );
 }

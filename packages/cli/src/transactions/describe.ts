@@ -23,7 +23,7 @@ export function addTransactionsDescribe(parent: Command): void {
               ['transactional id', each.transactionalId],
               ['state', each.state],
               ['producer', `${each.producerId}, epoch ${each.producerEpoch}`],
-              ['time-out', durationText(each.timeout)],
+              ['timeout', durationText(each.timeout)],
               ['open since', each.startedAt === undefined ? null : timeText(each.startedAt)],
               [
                 'partitions',

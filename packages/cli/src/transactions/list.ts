@@ -8,9 +8,9 @@ import { parseDuration } from '../values/duration.ts';
 
 export function addTransactionsList(parent: Command): void {
   clientCommand(parent, 'list')
-    .option('-s, --state <state>', 'only those in this state (Ongoing, …); may be repeated', gatherList)
-    .option('--hanging', 'those open in a partition though no coordinator knows of them')
-    .option('--older-than <duration>', 'with --hanging: open for longer than this', parseDuration)
+    .option('-s, --state <state>', 'only transactions in this state (Ongoing, …); may be repeated', gatherList)
+    .option('--hanging', 'find transactions that are open in a partition but unknown to their coordinator')
+    .option('--older-than <duration>', 'with --hanging: only those open for longer than this', parseDuration)
     .action(
       runs<{ state?: readonly string[]; hanging?: boolean; olderThan?: number }>(async (context, options) => {
         const admin = await context.admin();
@@ -37,10 +37,10 @@ export function addTransactionsList(parent: Command): void {
                   timeText(lastTimestamp),
                   durationText(Date.now() - lastTimestamp),
                 ]),
-                empty: 'No transaction hangs.',
+                empty: 'There are no hanging transactions.',
               },
               ...(hanging.length > 0
-                ? ['"moldau transactions abort TOPIC PARTITION --start OFFSET" ends one.']
+                ? ['Abort one with "moldau transactions abort TOPIC PARTITION --start OFFSET".']
                 : []),
             ],
           });

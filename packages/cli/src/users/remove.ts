@@ -8,7 +8,7 @@ import { namesText } from '../output/names-text.ts';
 
 export function addUsersRemove(parent: Command): void {
   destructive(clientCommand(parent, 'remove <users...>'))
-    .description('Remove users: their passwords are no longer taken.')
+    .description('Delete the SCRAM credentials of users.')
     .action(
       runs(async (context, _options, names: string[]) => {
         const admin = await context.admin();
@@ -17,9 +17,9 @@ export function addUsersRemove(parent: Command): void {
         if (unknown.length > 0)
           throw notFound(
             `There is no user ${unknown.join(', ')}.`,
-            '"moldau users list" shows those there are.',
+            '"moldau users list" lists the users.',
           );
-        await context.confirm(`${namesText('user', names)} will not be able to log in any more.`);
+        await context.confirm(`${namesText('user', names)} will no longer be able to authenticate.`);
         const credentials = known
           .filter(({ user }) => names.includes(user))
           .flatMap(({ user, credentials: each }) => each.map(({ mechanism }) => ({ user, mechanism })));

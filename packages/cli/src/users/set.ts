@@ -22,17 +22,17 @@ const GENERATED_BYTES = 18;
 export function addUsersSet(parent: Command): void {
   clientCommand(parent, 'set <user>')
     .description(
-      'Add a user that logs in with SCRAM, or change the password. Without an option the password is asked for.',
+      'Add a SCRAM user or change its password. By default, the command prompts for the password.',
     )
     .addOption(
-      new Option('--mechanism <name>', 'how the user logs in')
+      new Option('--mechanism <name>', 'the SCRAM mechanism')
         .choices(['SCRAM-SHA-256', 'SCRAM-SHA-512'])
         .default('SCRAM-SHA-512'),
     )
-    .option('--iterations <n>', 'how costly guessing is', countFrom(4096, 16_384))
-    .option('--generate', 'make up a password, and show it once')
-    .option('--password-env <name>', 'the password is in this environment variable')
-    .option('--password-file <file>', 'the password is in this file')
+    .option('--iterations <n>', 'SCRAM iteration count; more iterations make guessing slower', countFrom(4096, 16_384))
+    .option('--generate', 'generate a random password and print it once')
+    .option('--password-env <name>', 'read the password from this environment variable')
+    .option('--password-file <file>', 'read the password from this file')
     .action(
       runs<SetOptions>(async (context, options, user: string) => {
         const { mechanism, iterations, generate } = options;
@@ -49,8 +49,8 @@ export function addUsersSet(parent: Command): void {
         await context.output.show({
           data: { user, mechanism, ...(generate === true ? { password } : {}) },
           tables: [
-            `${user} can log in with ${mechanism}`,
-            ...(generate === true ? [`Password, shown only now: ${password}`] : []),
+            `${user} can authenticate with ${mechanism}`,
+            ...(generate === true ? [`Password (shown only once): ${password}`] : []),
           ],
         });
       }),
@@ -69,11 +69,11 @@ async function passwordOf(context: CommandContext, options: SetOptions, user: st
     try {
       return readFileSync(passwordFile, 'utf8').replace(/\r?\n$/, '');
     } catch (error) {
-      throw usageFailure(`The password file cannot be read: ${(error as Error).message}`);
+      throw usageFailure(`Cannot read the password file: ${(error as Error).message}`);
     }
   }
   if (!context.terminal.canAsk)
-    throw usageFailure('Which password? Give --generate, --password-env or --password-file.');
+    throw usageFailure('No password was specified. Pass --generate, --password-env or --password-file.');
   const { askSecret } = await import('./ask-secret.ts');
-  return askSecret(`Password of ${user}: `, context.signal);
+  return askSecret(`Password for ${user}: `, context.signal);
 }

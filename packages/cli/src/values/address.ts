@@ -7,7 +7,7 @@ export function parseAddress(text: string): Address {
   const port = Number(match?.[3]);
   const host = match?.[1] ?? match?.[2];
   if (host === undefined || !Number.isInteger(port) || port > 65_535) {
-    throw new InvalidArgumentError('it has the form host:port, for example 127.0.0.1:9092 or [::1]:9092');
+    throw new InvalidArgumentError('Expected host:port, such as 127.0.0.1:9092 or [::1]:9092.');
   }
   return { host, port };
 }

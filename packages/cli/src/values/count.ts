@@ -8,7 +8,7 @@ export function countFrom(least: number, most: number = Number.MAX_SAFE_INTEGER)
     const value = Number(text);
     if (!/^-?\d+$/.test(text) || !Number.isSafeInteger(value) || value < least || value > most) {
       const limit = most === Number.MAX_SAFE_INTEGER ? `from ${least}` : `from ${least} to ${most}`;
-      throw new InvalidArgumentError(`It is a whole number ${limit}.`);
+      throw new InvalidArgumentError(`Expected an integer ${limit}.`);
     }
     return value;
   };
@@ -34,7 +34,7 @@ export function parseNumbers(text: string): number[] {
     const from = Number(match?.[1]);
     const to = Number(match?.[2] ?? match?.[1]);
     if (match === null || to < from || to - from > 100_000) {
-      throw new InvalidArgumentError('It is a list of numbers such as 0,3,5-8.');
+      throw new InvalidArgumentError('Expected a list of numbers such as 0,3,5-8.');
     }
     for (let number = from; number <= to; number++) numbers.push(number);
   }
@@ -47,6 +47,6 @@ export function gatherPairs(
   all: Readonly<Record<string, string>> = {},
 ): Record<string, string> {
   const at = text.indexOf('=');
-  if (at <= 0) throw new InvalidArgumentError('It has the form name=value.');
+  if (at <= 0) throw new InvalidArgumentError('Expected name=value.');
   return { ...all, [text.slice(0, at).trim()]: text.slice(at + 1) };
 }

@@ -27,7 +27,7 @@ export function durationOf(text: string): number | undefined {
 export function parseDuration(text: string): number {
   const duration = durationOf(text);
   if (duration === undefined) {
-    throw new InvalidArgumentError('It is a duration such as 500ms, 30s, 5m, 2h or 7d.');
+    throw new InvalidArgumentError('Expected a duration such as 500ms, 30s, 5m, 2h or 7d.');
   }
   return duration;
 }

@@ -4,7 +4,7 @@ import { momentOf } from './moment.ts';
 
 const NOW = Date.parse('2026-11-24T12:00:00Z');
 
-test('moments: ISO, ms, so long ago', () => {
+test('parses ISO 8601, Unix timestamps and relative times', () => {
   assert.equal(momentOf('2026-11-24T10:00:00Z', NOW), NOW - 7_200_000);
   assert.equal(momentOf('2026-11-24T10:00', NOW), new Date(2026, 10, 24, 10).getTime());
   assert.equal(momentOf('2026-11-24', NOW), new Date(2026, 10, 24).getTime());
@@ -14,7 +14,7 @@ test('moments: ISO, ms, so long ago', () => {
   assert.equal(momentOf('now-1d', NOW), NOW - 86_400_000);
 });
 
-test('what is no moment', () => {
+test('returns undefined for invalid times', () => {
   for (const text of ['', 'yesterday', '2026', '12', '-', '-x', '2026-13-45T00:00']) {
     assert.equal(momentOf(text, NOW), undefined, text);
   }

@@ -20,4 +20,4 @@ export function momentOf(text: string, now: number): number | undefined {
 
 /** Lists the accepted time formats, for error messages. */
 export const MOMENT_FORMS =
-  'a time is 2026-11-24T10:00, 2026-11-24T10:00Z, -2h (so long ago) or ms since 1970';
+  '2026-11-24T10:00, 2026-11-24T10:00Z, -2h (two hours ago) or a Unix timestamp in ms';

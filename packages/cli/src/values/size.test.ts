@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseSize, sizeOf } from './size.ts';
 
-test('sizes: decimal and binary units', () => {
+test('parses sizes with decimal and binary units', () => {
   assert.deepEqual(
     ['0', '1500', '64k', '10MB', '1MiB', '1.5 GiB'].map(sizeOf),
     [0, 1500, 64_000, 10_000_000, 1_048_576, 1_610_612_736],

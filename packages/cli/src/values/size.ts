@@ -29,6 +29,6 @@ export function sizeOf(text: string): number | undefined {
 /** Like tryParseSize, for options. @throws InvalidArgumentError */
 export function parseSize(text: string): number {
   const size = sizeOf(text);
-  if (size === undefined) throw new InvalidArgumentError('It is a size such as 1000, 64KiB, 10MB or 1GiB.');
+  if (size === undefined) throw new InvalidArgumentError('Expected a size such as 1000, 64KiB, 10MB or 1GiB.');
   return size;
 }

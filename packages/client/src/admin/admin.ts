@@ -199,21 +199,14 @@ function transactionsAdmin(door: AdminDoor): TransactionsAdmin {
   return loadedWhenCalled<TransactionsAdmin>(
     { list: true, describe: true, describeProducers: true, fence: true, abort: true, findHanging: true },
     async () => {
-      const [listed, described, producers, fenced, aborted, hanging] = await Promise.all([
-        import('./transactions/list-transactions.ts'),
-        import('./transactions/describe-transactions.ts'),
-        import('./transactions/describe-producers.ts'),
-        import('./transactions/fence-producers.ts'),
-        import('./transactions/abort-transaction.ts'),
-        import('./transactions/find-hanging.ts'),
-      ]);
+      const apis = await import('./transactions/list-transactions.ts');
       return {
-        list: (options) => listed.listTransactions(door, options),
-        describe: described.describeTransactions(door),
-        describeProducers: producers.describeProducers(door),
-        fence: fenced.fenceProducers(door),
-        abort: (transaction, options) => aborted.abortTransaction(door, transaction, options),
-        findHanging: (options) => hanging.findHanging(door, options),
+        list: (options) => apis.listTransactions(door, options),
+        describe: apis.describeTransactions(door),
+        describeProducers: apis.describeProducers(door),
+        fence: apis.fenceProducers(door),
+        abort: (transaction, options) => apis.abortTransaction(door, transaction, options),
+        findHanging: (options) => apis.findHanging(door, options),
       };
     },
   );
@@ -221,15 +214,11 @@ function transactionsAdmin(door: AdminDoor): TransactionsAdmin {
 
 function reassignmentsAdmin(door: AdminDoor): ReassignmentsAdmin {
   return loadedWhenCalled<ReassignmentsAdmin>({ alter: true, list: true, electLeaders: true }, async () => {
-    const [altered, listed, elected] = await Promise.all([
-      import('./reassignments/alter-reassignments.ts'),
-      import('./reassignments/list-reassignments.ts'),
-      import('./reassignments/elect-leaders.ts'),
-    ]);
+    const apis = await import('./reassignments/alter-reassignments.ts');
     return {
-      alter: altered.alterReassignments(door),
-      list: (options) => listed.listReassignments(door, options),
-      electLeaders: (type, partitions, options) => elected.electLeaders(door, type, partitions, options),
+      alter: apis.alterReassignments(door),
+      list: (options) => apis.listReassignments(door, options),
+      electLeaders: (type, partitions, options) => apis.electLeaders(door, type, partitions, options),
     };
   });
 }
@@ -244,15 +233,15 @@ function clusterAdmin(door: AdminDoor): ClusterAdmin {
       unregisterController: true,
     },
     async () => {
-      const [described, features, quorum] = await Promise.all([
+      const [cluster, quorum] = await Promise.all([
         import('./cluster-info/describe-cluster.ts'),
-        import('./cluster-info/features.ts'),
+        
         import('./cluster-info/quorum.ts'),
       ]);
       return {
-        describe: (options) => described.describeCluster(door, options),
-        features: (options) => features.describeFeatures(door, options),
-        updateFeatures: (updates, options) => features.updateFeatures(door, updates, options),
+        describe: (options) => cluster.describeCluster(door, options),
+        features: (options) => cluster.describeFeatures(door, options),
+        updateFeatures: (updates, options) => cluster.updateFeatures(door, updates, options),
         unregisterBroker: (id, options) => quorum.unregisterBroker(door, id, options),
         unregisterController: (id, options) => quorum.unregisterController(door, id, options),
       };

@@ -163,7 +163,7 @@ export class Brokers {
     for (const broker of this.#retired) {
       for (const link of broker.links) {
         link.close(
-          clientError('CONNECTION_FAILED', 'the client begins again with its bootstrap addresses', {
+          clientError('CONNECTION_FAILED', 'the client is rebootstrapping from its bootstrap addresses', {
             retriable: true,
           }),
         );
@@ -234,7 +234,7 @@ export class Brokers {
     // A common misconfiguration: the bootstrap address works, but the advertised address does not.
     return retold(error, {
       retriable: error.retriable,
-      hint: `The cluster tells its clients that this broker is at ${host}:${port} (advertised.listeners), which does not work from this machine.`,
+      hint: `The broker advertises ${host}:${port}, which is not reachable from this machine. Check its ` + 'advertised.listeners.',
     });
   }
 

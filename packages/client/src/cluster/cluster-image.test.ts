@@ -34,7 +34,7 @@ function answered(
 const leaders = (image: ClusterImage): number[] | undefined =>
   image.topics.get('t')?.partitions.map(({ leader }) => leader);
 
-it('leader epochs never go back, and partitions have no gaps', () => {
+it('ignores older leader epochs and fills partition gaps', () => {
   const first = answered(EMPTY_IMAGE, 1, 5, 7);
   assert.deepEqual(leaders(first), [-1, -1, 5]);
   assert.deepEqual(leaders(answered(first, 1, 6, 6)), [-1, -1, 5]);
@@ -42,11 +42,11 @@ it('leader epochs never go back, and partitions have no gaps', () => {
   assert.deepEqual(leaders(answered(first, 1, 6, -1)), [-1, -1, 6], 'a broker without epochs');
 });
 
-it('a topic of the same name with another id begins anew', () => {
+it('resets leader epochs when the topic id changes', () => {
   assert.deepEqual(leaders(answered(answered(EMPTY_IMAGE, 1, 5, 7), 2, 6, 0)), [-1, -1, 6]);
 });
 
-it('a topic that is gone leaves the image; one in trouble stays as it was known', () => {
+it('removes a deleted topic and keeps a topic that has a transient error', () => {
   const first = answered(EMPTY_IMAGE, 1, 5, 7);
   assert.equal(leaders(answered(first, 1, 6, 8, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)), undefined);
   assert.deepEqual(leaders(answered(first, 1, 6, 8, ErrorCode.LEADER_NOT_AVAILABLE)), [-1, -1, 5]);
@@ -55,7 +55,7 @@ it('a topic that is gone leaves the image; one in trouble stays as it was known'
   assert.equal(mergeMetadata(first, newMetadataResponse(), () => false).image.topics.size, 0);
 });
 
-it('takes no memory for partitions that an answer only claims to have', () => {
+it('rejects an out-of-range partition index without allocating for it', () => {
   for (const partitionIndex of [-1, 20_000, 2 ** 31 - 1]) {
     const partitions = [newMetadataResponsePartition({ partitionIndex, leaderId: 1, leaderEpoch: 1 })];
     const answer = newMetadataResponse({ topics: [newMetadataResponseTopic({ name: 't', partitions })] });
@@ -66,7 +66,7 @@ it('takes no memory for partitions that an answer only claims to have', () => {
   }
 });
 
-it('takes a topic without partitions for one that is just being made', () => {
+it('treats a topic without partitions as still being created', () => {
   const answer = newMetadataResponse({ topics: [newMetadataResponseTopic({ name: 't' })] });
   const { image, errors } = mergeMetadata(EMPTY_IMAGE, answer, keepAll);
   assert.equal(image.topics.size, 0);

@@ -85,7 +85,7 @@ export function mergeTopic(before: TopicInfo | undefined, topic: MetadataRespons
   let count = 0;
   for (const { partitionIndex } of topic.partitions) {
     if (partitionIndex < 0 || partitionIndex >= topic.partitions.length + MOST_LEFT_OUT)
-      throw clientError('PROTOCOL_ERROR', `the broker names a partition ${partitionIndex}`, {
+      throw clientError('PROTOCOL_ERROR', `the Metadata response has an invalid partition index ${partitionIndex}`, {
         topic: topic.name ?? undefined,
       });
     count = Math.max(count, partitionIndex + 1);

@@ -5,7 +5,7 @@ import { clusterSettings, type ClusterOptions } from './cluster-options.ts';
 
 const brokers = ['a:9'];
 
-void it('a request time-out is one that requests can carry', () => {
+void it('rounds requestTimeout to an int32 and rejects invalid values', () => {
   assert.equal(clusterSettings({ brokers, requestTimeout: 1_000 / 3 }).requestTimeout, 334);
   assert.equal(clusterSettings({ brokers, requestTimeout: Infinity }).requestTimeout, 2 ** 31 - 1);
   for (const requestTimeout of [Number.NaN, -1, '5'])
@@ -14,7 +14,7 @@ void it('a request time-out is one that requests can carry', () => {
     });
 });
 
-void it('a client id that is no text is refused before the first connection', () => {
+void it('rejects a clientId that is not a string', () => {
   for (const clientId of [42, null, {}])
     assert.throws(() => clusterSettings({ brokers, clientId } as unknown as ClusterOptions), {
       code: 'INVALID_ARGUMENT',

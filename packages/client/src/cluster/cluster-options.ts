@@ -105,14 +105,14 @@ const DEFAULT_PORT = 9092;
 export function clusterSettings(options: ClusterOptions): ClusterSettings {
   if (!Array.isArray(options.brokers) || options.brokers.length === 0) {
     const what =
-      typeof (options.brokers as unknown) === 'string' ? 'is a string; it must be a list' : 'names no broker';
+      typeof (options.brokers as unknown) === 'string' ? 'must be an array, got a string' : 'must contain at least one address';
     throw clientError('INVALID_ARGUMENT', `\`brokers\` ${what}`, {
-      hint: "Give at least one address, as in `brokers: ['localhost:9092']`.",
+      hint: 'Pass at least one address, for example `brokers: [\'localhost:9092\']`.',
     });
   }
   const { clientId = 'moldau' } = options;
   if (typeof clientId !== 'string')
-    throw clientError('INVALID_ARGUMENT', `\`clientId\` is ${typeof clientId}; it must be a string`);
+    throw clientError('INVALID_ARGUMENT', `\`clientId\` must be a string, got ${typeof clientId}`);
   return {
     bootstrap: options.brokers.map((address) => parseAddress(String(address))),
     clientId,
@@ -145,8 +145,8 @@ function parseAddress(text: string): { host: string; port: number } {
   const host = match?.[1] ?? match?.[2];
   const port = match?.[3] === undefined ? DEFAULT_PORT : Number(match[3]);
   if (host === undefined || port < 1 || port > 65_535) {
-    throw clientError('INVALID_ARGUMENT', `\`${text}\` is no address of a broker`, {
-      hint: 'An address is `host:port`, such as `localhost:9092`.',
+    throw clientError('INVALID_ARGUMENT', `\`${text}\` is not a valid broker address`, {
+      hint: 'Use `host:port`, for example `localhost:9092`.',
     });
   }
   return { host, port };
@@ -157,12 +157,12 @@ function time(name: string, value: number | undefined, otherwise: number): numbe
   if (typeof value === 'number' && value >= 0) return value;
   throw clientError(
     'INVALID_ARGUMENT',
-    `\`${name}\` is ${String(value)}, which is no number of milliseconds`,
+    `\`${name}\` must be a non-negative number of milliseconds, got ${String(value)}`,
   );
 }
 
 function count(name: string, value: number | undefined, otherwise: number): number {
   if (value === undefined) return otherwise;
   if (Number.isSafeInteger(value) && value > 0) return value;
-  throw clientError('INVALID_ARGUMENT', `\`${name}\` is ${String(value)}; it must be a whole number above 0`);
+  throw clientError('INVALID_ARGUMENT', `\`${name}\` must be a positive integer, got ${String(value)}`);
 }

@@ -18,7 +18,7 @@ const askedFor = (cluster: ScriptedCluster, topic: string): number =>
     .length;
 
 void describe('metadata', () => {
-  void it('of topics in use is asked for at its age, although other topics are asked for more often', () =>
+  void it('is refreshed at metadataMaxAge even while other topics are requested more often', () =>
     inEachWorld(async (world) => {
       const cluster = new ScriptedCluster(world);
       cluster.topic('a', [{ leader: 1, epoch: 3 }]);
@@ -35,7 +35,7 @@ void describe('metadata', () => {
       await client.close();
     }));
 
-  void it('of topics that nobody uses is forgotten, although the others are asked for more often', () =>
+  void it('of unused topics is evicted even while other topics are refreshed more often', () =>
     inEachWorld(async (world) => {
       const cluster = new ScriptedCluster(world);
       cluster.topic('a', [{ leader: 1, epoch: 3 }]);
@@ -52,7 +52,7 @@ void describe('metadata', () => {
       await client.close();
     }));
 
-  void it('is asked for again after an answer that forbids it', () =>
+  void it('is still refreshed after an authorization error', () =>
     inEachWorld(async (world) => {
       const cluster = new ScriptedCluster(world);
       cluster.topic('a', [{ leader: 1, epoch: 3 }]);
@@ -70,8 +70,8 @@ void describe('metadata', () => {
     }));
 });
 
-void describe('topics that may be made', () => {
-  void it('are asked for although others, which are missing, are asked for again and again', () =>
+void describe('topics with auto-creation', () => {
+  void it('are not starved by repeated requests for missing topics', () =>
     inEachWorld(async (world) => {
       const cluster = new ScriptedCluster(world);
       cluster.topic('made', [{ leader: 1, epoch: 3 }]);
@@ -91,7 +91,7 @@ void describe('topics that may be made', () => {
 });
 
 void describe('leaders', () => {
-  void it('that one answer names by the hundred are known at once, and told together', () =>
+  void it('from hundreds of hints apply immediately and notify listeners once', () =>
     inEachWorld(async (world) => {
       const cluster = new ScriptedCluster(world);
       const count = 300;
@@ -112,7 +112,7 @@ void describe('leaders', () => {
         client.leaderMoved('t', partition, 2, 4, endpoint);
         assert.equal(client.image.topics.get('t')!.partitions[partition]!.leader, 2);
       }
-      assert.deepEqual(leaders(before), new Set([1]), 'an image does not change');
+      assert.deepEqual(leaders(before), new Set([1]), 'a published image is immutable');
       await world.sleep(1);
       assert.deepEqual(told, [new Set([2])]);
       client.leaderMoved('t', 0, 1, 5);
@@ -124,7 +124,7 @@ void describe('leaders', () => {
 });
 
 void describe('topics', () => {
-  void it('that are asked for with an aborted signal leave no rejection that nobody handles', () =>
+  void it('requested with an aborted signal cause no unhandled rejection', () =>
     inEachWorld(async (world) => {
       const client = new ScriptedCluster(world).client();
       const asked = client.topics(['t'], { signal: AbortSignal.abort() });

@@ -265,7 +265,7 @@ export class MetadataKeeper {
     if (answer.errorCode !== 0) throw brokerError(answer.errorCode);
     if (answer.brokers.length === 0) {
       // A broker that is starting up may return an empty broker list.
-      throw clientError('CONNECTION_FAILED', 'the broker knows of no broker yet', { retriable: true });
+      throw clientError('CONNECTION_FAILED', 'the Metadata response lists no brokers yet', { retriable: true });
     }
     const now = cluster.clock.monotonic();
     this.#quick = now - this.#answeredAt > cluster.retryBackoff.max ? 1 : this.#quick + 1;

@@ -165,23 +165,23 @@ async function ask(cluster: OpenCluster, target: Target, timeout = 5_000): Promi
 const group = (key: string): Target => ({ coordinator: 'group', key });
 
 describe('a cluster', () => {
-  story('sends each request where it belongs', async (told) => {
+  story('routes each request to its target', async (told) => {
     const cluster = told.open();
     assert.deepEqual(await Promise.all([2, 3, 1].map((id) => ask(cluster, id))), [2, 3, 1]);
     assert.equal(await ask(cluster, 'controller'), 1);
     assert.equal(await ask(cluster, group('g')), 2);
-    assert.equal(told.broker(1).accepted, 1, 'the bootstrap connection is that of broker 1');
+    assert.equal(told.broker(1).accepted, 1, 'the bootstrap connection is reused for broker 1');
     await cluster.close();
   });
 
-  story('begins with whichever bootstrap address answers', async (told) => {
+  story('uses whichever bootstrap address responds', async (told) => {
     const cluster = told.open({ brokers: ['nowhere:1', 'b3:9092', 'b2:9092'] });
     assert.equal(await ask(cluster, 1, 2_000), 1);
     await cluster.close();
   });
 
   story(
-    'waits for brokers that start, for ever with back-off',
+    'retries with backoff until the brokers start',
     async (told) => {
       const cluster = told.open();
       const answer = ask(cluster, 2, 60_000);
@@ -195,7 +195,7 @@ describe('a cluster', () => {
     [],
   );
 
-  story('waits for a broker that a load balancer speaks for', async (told) => {
+  story('keeps retrying while a load balancer responds in place of a broker', async (told) => {
     const cluster = told.open();
     assert.equal(await ask(cluster, group('g')), 2);
     await told.broker(2).stop();
@@ -213,7 +213,7 @@ describe('a cluster', () => {
     await cluster.close();
   });
 
-  story('gives a request back when its broker is gone, with a newer image', async (told) => {
+  story('fails a request for a stopped broker after refreshing metadata', async (told) => {
     told.topic('t', [[2, 5]]);
     const cluster = told.open();
     await cluster.topics(['t']);
@@ -229,7 +229,7 @@ describe('a cluster', () => {
     await cluster.close();
   });
 
-  story('says that an advertised address does not work', async (told) => {
+  story('reports an unreachable advertised address', async (told) => {
     told.advertised[1] = newMetadataResponseBroker({ nodeId: 2, host: 'internal', port: 9 });
     const cluster = told.open();
     await assert.rejects(cluster.request(2, HEARTBEAT, newHeartbeatRequest()), {
@@ -242,7 +242,7 @@ describe('a cluster', () => {
     await cluster.close();
   });
 
-  story('gives up an advertised address that has never worked, if told to', async (told) => {
+  story('fails permanently after advertisedTimeout if the address has never worked', async (told) => {
     told.advertised = [newMetadataResponseBroker({ nodeId: 2, host: 'internal', port: 9 })];
     const cluster = told.open({ advertisedTimeout: 3_000 });
     const begun = cluster.clock.monotonic();
@@ -253,7 +253,7 @@ describe('a cluster', () => {
       message: /cannot connect to internal:9: .*advertised\.listeners/,
     });
     await told.world.sleep(1_000);
-    assert.match(String(cluster.unreachable), /internal:9/, 'though the bootstrap address works');
+    assert.match(String(cluster.unreachable), /internal:9/, 'even though the bootstrap address works');
     await failed;
     const took = cluster.clock.monotonic() - begun;
     assert.ok(took >= 3_000 && took < 6_000, `${took} ms`);
@@ -267,7 +267,7 @@ describe('a cluster', () => {
     await cluster.close();
   });
 
-  story('does not give up a broker that was there', async (told) => {
+  story('does not apply advertisedTimeout to a broker that was reachable before', async (told) => {
     const cluster = told.open({ advertisedTimeout: 3_000 });
     assert.equal(await ask(cluster, group('g')), 2);
     await told.broker(2).stop();
@@ -279,14 +279,14 @@ describe('a cluster', () => {
     await cluster.close();
   });
 
-  story('tells why one broker is away, also who gives up before it is tried again', async (told) => {
+  story('reports the connection error when a request times out during reconnect backoff', async (told) => {
     const cluster = told.open();
     assert.equal(await ask(cluster, 2), 2);
     await told.broker(2).stop();
     await told.world.sleep(50);
     assert.equal(await ask(cluster, 2), 'CONNECTION_FAILED');
     await assert.rejects(cluster.request(2, HEARTBEAT, newHeartbeatRequest(), { timeout: 1 }), {
-      message: /TIMED_OUT.*nothing listens there/,
+      message: /TIMED_OUT.*connection refused/,
     });
     await cluster.close();
   });
@@ -300,7 +300,7 @@ describe('a cluster', () => {
     await cluster.close();
   });
 
-  story('begins anew with the bootstrap addresses when a broker says so (KIP-1102)', async (told) => {
+  story('rebootstraps on REBOOTSTRAP_REQUIRED (KIP-1102)', async (told) => {
     const cluster = told.open();
     await ask(cluster, 3);
     told.errorCode = ErrorCode.REBOOTSTRAP_REQUIRED;
@@ -313,7 +313,7 @@ describe('a cluster', () => {
     await cluster.close();
   });
 
-  story('forgets brokers that have not answered for too long', async (told) => {
+  story('rebootstraps after rebootstrapAfter without a Metadata response', async (told) => {
     const cluster = told.open({ rebootstrapAfter: 3_000, brokers: ['b1:9092'] });
     await cluster.refreshMetadata('start');
     told.advertised = [newMetadataResponseBroker({ nodeId: 7, host: 'gone', port: 1 })];
@@ -328,7 +328,7 @@ describe('a cluster', () => {
 
   for (const clusterCheck of [true, false])
     story(
-      `with clusterCheck=${clusterCheck}, ${clusterCheck ? 'avoids' : 'uses'} an address that another broker took over`,
+      `with clusterCheck=${clusterCheck}, ${clusterCheck ? 'avoids' : 'uses'} an address that now ` + 'belongs to another broker',
       async (told) => {
         for (const id of [1, 2, 3])
           told
@@ -349,7 +349,7 @@ describe('a cluster', () => {
       },
     );
 
-  story('settles everything when it closes', async (told) => {
+  story('rejects all pending requests on close', async (told) => {
     told.broker(2).on(HEARTBEAT, () => undefined);
     const cluster = told.open();
     const answers = [
@@ -370,7 +370,7 @@ describe('a cluster', () => {
     assert.equal(told.broker(1).connections.size, 0);
   });
 
-  story('tells its health', async (told) => {
+  story('reports its health', async (told) => {
     const cluster = told.open();
     const { healthy, latency, brokers } = await cluster.health();
     assert.deepEqual([healthy, brokers], [true, 3]);
@@ -379,13 +379,13 @@ describe('a cluster', () => {
     await told.world.sleep(50);
     const ill = await cluster.health({ timeout: 1_000 });
     assert.equal(ill.healthy, false);
-    assert.match(String(ill.error), /TIMED_OUT.*nothing listens there/);
+    assert.match(String(ill.error), /TIMED_OUT.*connection refused/);
     // The second request times out before the next connection attempt. It still reports the last connection
     // error.
     for (const to of ['any', 2] as const) {
       await ask(cluster, to, 100);
       await assert.rejects(cluster.request(to, HEARTBEAT, newHeartbeatRequest(), { timeout: 1 }), {
-        message: /TIMED_OUT.*nothing listens there/,
+        message: /TIMED_OUT.*connection refused/,
       });
     }
     await assert.rejects(cluster.health({ signal: AbortSignal.abort() }), { code: 'ABORTED' });
@@ -393,7 +393,7 @@ describe('a cluster', () => {
     assert.equal((await cluster.health()).error?.code, 'CLOSED');
   });
 
-  story('closed while it connects leaves no timer and no connection', async (told) => {
+  story('leaks no timer or connection when closed while connecting', async (told) => {
     told.world.network.partition('client', 'b1');
     const cluster = told.open({ connectTimeout: 60_000 });
     const answer = ask(cluster, 'any', 60_000);
@@ -404,7 +404,7 @@ describe('a cluster', () => {
     assert.equal(told.world.scheduler.clock.pending, 0);
   });
 
-  story('closes with the signal it was given', async (told) => {
+  story('closes when its signal is aborted', async (told) => {
     const signal = new AbortController();
     const cluster = told.open({ signal: signal.signal });
     assert.equal(await ask(cluster, 1), 1);
@@ -414,7 +414,7 @@ describe('a cluster', () => {
 });
 
 describe('coordinators', () => {
-  story('are looked up once for all who ask in a turn, and again when they moved', async (told) => {
+  story('are looked up in one batch per tick, and again after invalidation', async (told) => {
     const cluster = told.open();
     await cluster.refreshMetadata('start');
     assert.deepEqual(await Promise.all(['a', 'b', 'a'].map((key) => ask(cluster, group(key)))), [2, 2, 2]);
@@ -427,7 +427,7 @@ describe('coordinators', () => {
     await cluster.close();
   });
 
-  story('are looked for again when theirs is gone, by the same request', async (told) => {
+  story('are looked up again for the same request when their broker stops', async (told) => {
     const cluster = told.open();
     assert.equal(await ask(cluster, group('a')), 2);
     await told.broker(2).stop();
@@ -437,7 +437,7 @@ describe('coordinators', () => {
     await cluster.close();
   });
 
-  story('of several groups take a request each with an old broker', async (told) => {
+  story('are looked up one request per key on an old broker', async (told) => {
     for (const broker of told.brokers) broker.on(VERSIONS, () => broker.apiVersions({ 10: 2 }));
     const cluster = told.open();
     assert.deepEqual(await Promise.all(['a', 'b'].map((key) => ask(cluster, group(key)))), [2, 2]);
@@ -445,7 +445,7 @@ describe('coordinators', () => {
     await cluster.close();
   });
 
-  story('are waited for while there is none, and refusals are told', async (told) => {
+  story('are retried while unavailable, but not after an authorization error', async (told) => {
     const answers = [
       ErrorCode.COORDINATOR_NOT_AVAILABLE,
       ErrorCode.COORDINATOR_NOT_AVAILABLE,
@@ -468,7 +468,7 @@ describe('coordinators', () => {
 });
 
 describe('topics', () => {
-  story('are asked for once, and kept', async (told) => {
+  story('are fetched once and cached', async (told) => {
     told.topic('t', [
       [1, 0],
       [2, 0],
@@ -483,7 +483,7 @@ describe('topics', () => {
     await cluster.close();
   });
 
-  story('that do not exist are left out, waited for, or told', async (told) => {
+  story('that are missing are omitted with allowMissing, and otherwise retried until the timeout', async (told) => {
     const cluster = told.open();
     assert.equal((await cluster.topics(['t'], { allowMissing: true })).size, 0);
     const waiting = cluster.topics(['t']);
@@ -501,7 +501,7 @@ describe('topics', () => {
     await cluster.close();
   });
 
-  story('are asked for again when they are old, and forgotten when nobody wants them', async (told) => {
+  story('are refreshed after metadataMaxAge and evicted after metadataIdle', async (told) => {
     told.topic('t', [[1, 0]]);
     const cluster = told.open({ metadataMaxAge: 1_000, metadataIdle: 2_500 });
     await cluster.topics(['t']);
@@ -513,7 +513,7 @@ describe('topics', () => {
     await cluster.close();
   });
 
-  story('have leaders that a Produce or Fetch answer may name (KIP-951)', async (told) => {
+  story('accept leader hints from Produce and Fetch responses (KIP-951)', async (told) => {
     told.topic('t', [[1, 3]]);
     const cluster = told.open();
     await cluster.topics(['t']);
@@ -532,13 +532,13 @@ describe('topics', () => {
   });
 
   story(
-    'time out with the reason while no broker answers',
+    'time out with the connection error while no broker responds',
     async (told) => {
       const cluster = told.open();
       await assert.rejects(cluster.topics(['t'], { timeout: 3_000 }), {
         code: 'TIMED_OUT',
         retriable: true,
-        message: /nothing listens there \(ECONNREFUSED\)/,
+        message: /connection refused \(ECONNREFUSED\)/,
       });
       await cluster.close();
     },

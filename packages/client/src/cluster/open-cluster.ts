@@ -109,7 +109,7 @@ class ConnectedCluster implements OpenCluster {
       connect: (broker, host, port) => this.#connect(broker, host, port),
       onUnreachable: (broker, error, waiting) => this.#router.unreachable(broker, error, waiting),
       onBroken: () => {
-        void this.refreshMetadata('a connection broke').catch(() => {});
+        void this.refreshMetadata('a connection was lost').catch(() => {});
       },
       onConnected: (connection) => this.#learnFeatures(connection),
     });
@@ -321,9 +321,9 @@ function nodeDialer(options: ClusterOptions['tls']): Dialer {
   try {
     return new NodeTlsNetwork(options === true ? {} : options);
   } catch (cause) {
-    throw clientError('INVALID_ARGUMENT', `\`tls\` cannot be used: ${(cause as Error).message}`, {
+    throw clientError('INVALID_ARGUMENT', `invalid \`tls\` options: ${(cause as Error).message}`, {
       cause,
-      hint: '`ca`, `cert` and `key` are PEM: text or bytes, not names of files.',
+      hint: '`ca`, `cert` and `key` must contain PEM text or bytes, not file names.',
     });
   }
 }

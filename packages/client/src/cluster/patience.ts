@@ -59,7 +59,7 @@ export function closedError(): KafkaError {
 
 /** Creates the TIMED_OUT error for an unreachable cluster, with the last connection error as its cause. */
 export function notReached(ms: number, lastError: KafkaError | undefined, topic?: string): KafkaError {
-  const why = lastError === undefined ? '' : `; the last try failed with ${lastError.message}`;
-  const message = `the cluster was not reached within ${ms} ms${why}`;
+  const why = lastError === undefined ? '' : `; the last attempt failed with ${lastError.message}`;
+  const message = `the cluster could not be reached within ${ms} ms${why}`;
   return clientError('TIMED_OUT', message, { retriable: true, topic, cause: lastError });
 }

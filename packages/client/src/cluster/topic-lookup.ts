@@ -105,8 +105,8 @@ export class TopicLookup {
     if (code === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION) {
       return brokerError(code, {
         topic,
-        message: `the cluster has no such topic, and none has come about within ${ms} ms`,
-        hint: 'Create it first, or check its name.',
+        message: `the topic does not exist and was not created within ${ms} ms`,
+        hint: 'Create the topic or check its name.',
       });
     }
     if (code !== 0) return brokerError(code, { topic });

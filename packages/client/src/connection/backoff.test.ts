@@ -5,7 +5,7 @@ import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 
 import { backoff } from './backoff.ts';
 
-it('doubles with each failure up to the limit, spread by a fifth', () => {
+it('doubles with each failure up to the limit, with 20% jitter', () => {
   const random = new SeededRandom(1);
   for (const [failures, middle] of [
     [1, 50],

@@ -108,7 +108,7 @@ export class BrokerLink {
       return;
     }
     if (!connection.open) {
-      this.#failed(clientError('CONNECTION_FAILED', 'the connection broke at once', { retriable: true }));
+      this.#failed(clientError('CONNECTION_FAILED', 'the connection closed immediately after the handshake', { retriable: true }));
       return;
     }
     this.#state = 'connected';

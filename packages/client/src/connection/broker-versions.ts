@@ -50,21 +50,21 @@ export class BrokerVersions {
     const wanted = min === max ? `version ${min}` : `one of versions ${min} to ${max}`;
     if (range === undefined) {
       const since = sinceKafka(api);
-      return clientError('UNSUPPORTED_BY_BROKER', `the broker does not have ${api}, which this call needs`, {
+      return clientError('UNSUPPORTED_BY_BROKER', `the broker does not support ${api}, which this call requires`, {
         broker,
-        hint: `It takes ${since === undefined ? 'a newer broker' : `Kafka ${since} or later`}, or the broker has the feature switched off.`,
+        hint: `It requires ${since === undefined ? 'a newer broker' : `Kafka ${since} or later`}, or the ` + 'feature is disabled on the broker.',
       });
     }
     const older = range.max < min;
     const since = versionSinceKafka(api, min);
     return clientError(
       'UNSUPPORTED_BY_BROKER',
-      `the call needs ${wanted} of ${api}; the broker has ${range.min} to ${range.max}`,
+      `this call requires ${wanted} of ${api}, but the broker supports ${range.min} to ${range.max}`,
       {
         broker,
         hint: older
-          ? `The broker is too old for this call: it takes ${since === undefined ? 'a newer one' : `Kafka ${since} or later`}.`
-          : 'The broker no longer has versions this old: upgrade the client.',
+          ? 'The broker is too old. This call requires ' + `${since === undefined ? 'a newer broker' : `Kafka ${since} or later`}.`
+          : 'The broker no longer supports these versions. Upgrade the client.',
       },
     );
   }

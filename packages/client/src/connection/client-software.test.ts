@@ -4,7 +4,7 @@ import { it } from 'node:test';
 
 import { CLIENT_SOFTWARE_VERSION } from './client-software.ts';
 
-it('tells the version of the package', () => {
+it('reports the version from package.json', () => {
   const file = new URL('../../package.json', import.meta.url);
   assert.equal(
     (JSON.parse(readFileSync(file, 'utf8')) as { version: string }).version,

@@ -12,54 +12,54 @@ export interface Reason {
   readonly retriable: boolean;
 }
 
-const unreachable = 'Check that the address is right and that no firewall drops the packets.';
+const unreachable = 'Check that the address is correct and that no firewall blocks it.';
 const trust =
-  "Give the certificate of the authority that signed the broker's as `tls: { ca }` (PEM); for a test, `tls: { rejectUnauthorized: false }`.";
+  'Pass the CA certificate as `tls: { ca }` (PEM). For tests only, use `tls: { ' + 'rejectUnauthorized: false }`.';
 const ownCertificate =
-  'The cluster asks for a client certificate that it trusts: set `tls: { cert, key }` (PEM).';
+  'The cluster requires a trusted client certificate. Set `tls: { cert, key }` (PEM).';
 
 const REASONS: Readonly<Record<string, Omit<Reason, 'retriable'>>> = {
   ECONNREFUSED: {
-    what: 'nothing listens there',
-    hint: 'Check that the broker runs and that the port is right.',
+    what: 'connection refused',
+    hint: 'Check that the broker is running and that the port is correct.',
   },
-  ENOTFOUND: { what: 'the host name is not known', hint: 'Check the name, and the DNS of this machine.' },
-  EAI_AGAIN: { what: 'the DNS does not answer', hint: 'Check the DNS of this machine.' },
-  ETIMEDOUT: { what: 'nobody answered', hint: unreachable },
+  ENOTFOUND: { what: 'unknown host name', hint: 'Check the host name and this machine\'s DNS configuration.' },
+  EAI_AGAIN: { what: 'the DNS lookup failed', hint: 'Check this machine\'s DNS configuration.' },
+  ETIMEDOUT: { what: 'the connection timed out', hint: unreachable },
   EHOSTUNREACH: { what: 'the host cannot be reached', hint: unreachable },
   ENETUNREACH: { what: 'the network cannot be reached', hint: unreachable },
-  EPIPE: { what: 'the connection was cut' },
-  ECONNRESET: { what: 'the connection was cut' },
+  EPIPE: { what: 'the connection was reset' },
+  ECONNRESET: { what: 'the connection was reset' },
 };
 
 /** Errors that need a configuration change, so a retry cannot help. */
 const LASTING: Readonly<Record<string, Omit<Reason, 'retriable'>>> = {
   ERR_SSL_WRONG_VERSION_NUMBER: {
-    what: 'the broker does not speak TLS on this port',
-    hint: 'Leave `tls` out, or use the port of the TLS listener.',
+    what: 'the broker does not use TLS on this port',
+    hint: 'Remove the `tls` option, or use the port of the TLS listener.',
   },
   ERR_SSL_PACKET_LENGTH_TOO_LONG: {
-    what: 'the broker does not speak TLS on this port',
-    hint: 'Leave `tls` out, or use the port of the TLS listener.',
+    what: 'the broker does not use TLS on this port',
+    hint: 'Remove the `tls` option, or use the port of the TLS listener.',
   },
   DEPTH_ZERO_SELF_SIGNED_CERT: {
     what: "the broker's certificate is self-signed and not trusted",
     hint: trust,
   },
   SELF_SIGNED_CERT_IN_CHAIN: {
-    what: "the broker's certificate is signed by an authority that is not trusted",
+    what: 'the broker\'s certificate is signed by an untrusted CA',
     hint: trust,
   },
   UNABLE_TO_VERIFY_LEAF_SIGNATURE: {
-    what: "the broker's certificate is signed by an unknown authority",
+    what: 'the broker\'s certificate is signed by an unknown CA',
     hint: trust,
   },
   UNABLE_TO_GET_ISSUER_CERT: {
-    what: "the broker's certificate is signed by an unknown authority",
+    what: 'the broker\'s certificate is signed by an unknown CA',
     hint: trust,
   },
   UNABLE_TO_GET_ISSUER_CERT_LOCALLY: {
-    what: "the broker's certificate is signed by an unknown authority",
+    what: 'the broker\'s certificate is signed by an unknown CA',
     hint: trust,
   },
   CERT_HAS_EXPIRED: {
@@ -72,20 +72,20 @@ const LASTING: Readonly<Record<string, Omit<Reason, 'retriable'>>> = {
   },
   ERR_TLS_CERT_ALTNAME_INVALID: {
     what: "the broker's certificate is for another host name",
-    hint: 'Connect to a name that is in the certificate, or give that name as `tls: { servername }`.',
+    hint: 'Connect to a name that the certificate lists, or pass that name as `tls: { servername }`.',
   },
 };
 
 /** TLS alerts from the broker, keyed by suffix because the prefix depends on the OpenSSL version. */
 const ALERTS: Readonly<Record<string, Omit<Reason, 'retriable'>>> = {
-  CERTIFICATE_REQUIRED: { what: 'the broker asks for a client certificate', hint: ownCertificate },
-  BAD_CERTIFICATE: { what: 'the broker refuses the client certificate, or its lack', hint: ownCertificate },
+  CERTIFICATE_REQUIRED: { what: 'the broker requires a client certificate', hint: ownCertificate },
+  BAD_CERTIFICATE: { what: 'the client certificate is missing or was rejected by the broker', hint: ownCertificate },
   CERTIFICATE_UNKNOWN: { what: 'the broker does not trust the client certificate', hint: ownCertificate },
   UNKNOWN_CA: { what: 'the broker does not trust the client certificate', hint: ownCertificate },
   CERTIFICATE_EXPIRED: { what: 'the client certificate has expired', hint: 'Renew it.' },
   PROTOCOL_VERSION: {
-    what: 'client and broker have no version of TLS in common',
-    hint: 'Set `tls: { minVersion, maxVersion }` as the cluster needs.',
+    what: 'the client and the broker have no TLS version in common',
+    hint: 'Set `tls: { minVersion, maxVersion }` to match the cluster.',
   },
 };
 
@@ -130,8 +130,8 @@ function reasonOf(cause: unknown): Reason {
   // Node's message when the peer disconnects during the TLS handshake.
   if (/before secure TLS connection was established/.test(text)) {
     return {
-      what: 'the broker hung up during the TLS handshake',
-      hint: 'If the port is a plain-text one, leave `tls` out; if the cluster asks for client certificates, set `tls: { cert, key }`.',
+      what: 'the broker closed the connection during the TLS handshake',
+      hint: 'If the port is plaintext, remove the `tls` option. If the cluster requires client ' + 'certificates, set `tls: { cert, key }`.',
       retriable: true,
     };
   }

@@ -71,9 +71,9 @@ class Attempt {
       const late = (): void =>
         fail(
           (this.#loggingIn ? authenticator?.lateToken : undefined) ??
-            clientError('CONNECTION_FAILED', `no connection to ${host}:${port} within ${connectTimeout} ms`, {
+            clientError('CONNECTION_FAILED', `could not connect to ${host}:${port} within ${connectTimeout} ms`, {
               retriable: true,
-              hint: 'Check that the address is right and that no firewall drops the packets.',
+              hint: 'Check that the address is correct and that no firewall blocks it.',
             }),
         );
       const close = (): void => fail(clientError('CLOSED', 'the client is closed'));

@@ -22,7 +22,7 @@ function request(deadline: number, settled: (code: string) => void): PendingRequ
   );
 }
 
-it('every request is settled at its own deadline, whichever others there are', () => {
+it('times out each request at its own deadline', () => {
   fc.assert(
     fc.property(
       fc.array(fc.record({ deadline: fc.integer({ min: 1, max: 500 }), answered: fc.boolean() }), {
@@ -50,7 +50,7 @@ it('every request is settled at its own deadline, whichever others there are', (
   );
 });
 
-it('all are settled when the client closes, and no timer stays', () => {
+it('rejects all requests and cancels the timer on close', () => {
   const clock = new SimulatedClock();
   const deadlines = new Deadlines(clock);
   const codes: string[] = [];

@@ -16,7 +16,7 @@ function frameOf(bytes: Uint8Array): Buffer {
 }
 
 describe('frames', () => {
-  it('come out whole however the bytes are cut, though the chunks are reused', () => {
+  it('are reassembled from any chunking, even when chunk memory is reused', () => {
     const frames = fc.array(fc.uint8Array({ minLength: 4, maxLength: 3_000 }), { maxLength: 6 });
     const cuts = fc.array(fc.integer({ min: 1, max: 900 }), { minLength: 1, maxLength: 8 });
     fc.assert(
@@ -40,7 +40,7 @@ describe('frames', () => {
     );
   });
 
-  it('of any bytes are frames within the limit, or refused', () => {
+  it('from random bytes are within the limit or rejected', () => {
     fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 40 }), { maxLength: 10 }), (chunks) => {
         const assembly = new FrameAssembly(LIMIT, (frame) =>
@@ -56,7 +56,7 @@ describe('frames', () => {
     );
   });
 
-  it('do not come any more once stopped, also not from the chunk in hand', () => {
+  it('are not emitted after stop(), even from the current chunk', () => {
     const out: number[] = [];
     const assembly = new FrameAssembly(LIMIT, (frame) => {
       out.push(frame.length);
@@ -68,13 +68,13 @@ describe('frames', () => {
 
   const refused: [string, Uint8Array, RegExp][] = [
     ['an HTTP server', Buffer.from('HTTP/1.1 400 Bad Request'), /HTTP server.*Check the port/],
-    ['a TLS alert', Buffer.from([21, 3, 3, 0, 2, 2, 40]), /speaks TLS.*Set `tls: true`/],
-    ['more than the limit', Buffer.from([0, 1, 0, 0]), /65536 bytes.*limit is 5000.*maxResponseBytes/],
-    ['a negative length', Buffer.from([255, 255, 255, 255]), /no Kafka broker sends/],
+    ['a TLS alert', Buffer.from([21, 3, 3, 0, 2, 2, 40]), /uses TLS.*Set `tls: true`/],
+    ['a length above the limit', Buffer.from([0, 1, 0, 0]), /65536 bytes.*limit of 5000.*maxResponseBytes/],
+    ['a negative length', Buffer.from([255, 255, 255, 255]), /invalid response size/],
   ];
   for (const [what, bytes, message] of refused) {
-    it(`say what to do about ${what}`, () => {
-      const assembly = new FrameAssembly(LIMIT, () => assert.fail('no frame'));
+    it(`are rejected with a hint for ${what}`, () => {
+      const assembly = new FrameAssembly(LIMIT, () => assert.fail('expected no frame'));
       assert.throws(() => assembly.push(bytes), { name: 'KafkaError', code: 'PROTOCOL_ERROR', message });
     });
   }

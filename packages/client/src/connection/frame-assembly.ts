@@ -91,30 +91,30 @@ export class FrameAssembly {
 function noFrame(length: number, maxBytes: number): KafkaError {
   const [first, second] = [length >>> 24, (length >>> 16) & 0xff];
   if (length === 0x48545450) {
-    return clientError('PROTOCOL_ERROR', 'an HTTP server answered, not a Kafka broker', {
-      hint: "Check the port: a broker's is usually 9092.",
+    return clientError('PROTOCOL_ERROR', 'the response came from an HTTP server, not a Kafka broker', {
+      hint: 'Check the port. Brokers usually listen on 9092.',
     });
   }
   // A TLS record: an alert (21) or a handshake message (22), version 3.x.
   if ((first === 21 || first === 22) && second === 3) {
-    return clientError('PROTOCOL_ERROR', 'the broker speaks TLS on this port, and the client does not', {
-      hint: 'Set `tls: true` (or the TLS options that the cluster needs).',
+    return clientError('PROTOCOL_ERROR', 'the broker uses TLS on this port, but the client does not', {
+      hint: 'Set `tls: true`, or the TLS options that the cluster requires.',
     });
   }
   if (length > maxBytes) {
     return clientError(
       'PROTOCOL_ERROR',
-      `an answer of ${length} bytes was announced; the limit is ${maxBytes}`,
+      `the response size of ${length} bytes exceeds the limit of ${maxBytes}`,
       {
-        hint: 'If this is a Kafka broker, raise `maxResponseBytes` or fetch less at once.',
+        hint: 'If this is a Kafka broker, raise `maxResponseBytes` or lower the fetch size.',
       },
     );
   }
   return clientError(
     'PROTOCOL_ERROR',
-    `an answer of ${length} bytes was announced, which no Kafka broker sends`,
+    `invalid response size of ${length} bytes`,
     {
-      hint: 'Check that the address is that of a Kafka broker.',
+      hint: 'Check that the address belongs to a Kafka broker.',
     },
   );
 }

@@ -103,14 +103,14 @@ function holdBack(broker: ScriptedBroker): (() => void)[] {
 }
 
 describe('a connection', () => {
-  story('gives each of many requests its own answer', async ({ world, open }) => {
+  story('matches pipelined requests to their responses', async ({ world, open }) => {
     const connection = await open({ maxInFlight: 7 });
     const numbers = Array.from({ length: 60 }, (_, index) => index);
     assert.deepEqual(await Promise.all(numbers.map((each) => beat(world, connection, each))), numbers);
     assert.equal(connection.load, 0);
   });
 
-  story('has no more in flight than it may', async ({ world, broker, open }) => {
+  story('respects maxInFlight', async ({ world, broker, open }) => {
     const kept = holdBack(broker);
     const connection = await open({ maxInFlight: 2 });
     const answers = [1, 2, 3].map((each) => beat(world, connection, each));
@@ -122,7 +122,7 @@ describe('a connection', () => {
     assert.deepEqual(await Promise.all(answers), [1, 2, 3]);
   });
 
-  story('that is cut fails what is in flight, and what comes later', async ({ world, broker, open }) => {
+  story('fails in-flight and later requests after a disconnect', async ({ world, broker, open }) => {
     holdBack(broker);
     const connection = await open();
     const waiting = [beat(world, connection, 1), beat(world, connection, 2)];
@@ -134,7 +134,7 @@ describe('a connection', () => {
   });
 
   story(
-    'goes on when a caller loses patience, and drops the late answer',
+    'stays open after a request times out or is aborted, and discards the late response',
     async ({ world, broker, open }) => {
       const kept = holdBack(broker);
       const connection = await open();
@@ -151,7 +151,7 @@ describe('a connection', () => {
     },
   );
 
-  story('is given up when answers stop coming', async ({ world, broker, open }) => {
+  story('closes when the broker stops responding', async ({ world, broker, open }) => {
     holdBack(broker);
     const connection = await open();
     const first = beat(world, connection, 1);
@@ -163,7 +163,7 @@ describe('a connection', () => {
   });
 
   story(
-    'waits longer for what the broker may hold back, and then as long for the next',
+    'extends the timeout for a long poll and restarts it for the next request',
     async ({ world, broker, open }) => {
       const kept = holdBack(broker);
       const connection = await open();
@@ -181,7 +181,7 @@ describe('a connection', () => {
     },
   );
 
-  story('pauses when the broker says so (KIP-219)', async ({ world, broker, open }) => {
+  story('stops sending while throttled (KIP-219)', async ({ world, broker, open }) => {
     broker.on(HEARTBEAT, () => newHeartbeatResponse({ throttleTimeMs: 300 }));
     const connection = await open();
     await beat(world, connection, 1);
@@ -193,7 +193,7 @@ describe('a connection', () => {
     assert.ok(world.scheduler.clock.monotonic() - before >= 299);
   });
 
-  story('settles a request without an answer when it is written', async ({ world, broker, open }) => {
+  story('completes a noResponse request once it is written', async ({ world, broker, open }) => {
     broker.on(HEARTBEAT, ({ generationId }) =>
       generationId === 1 ? undefined : newHeartbeatResponse({ errorCode: generationId }),
     );
@@ -207,7 +207,7 @@ describe('a connection', () => {
     assert.equal(broker.asked.length, 3);
   });
 
-  story('is closed when it has been idle, quietly', async ({ world, broker, open }) => {
+  story('closes without an error after idleTimeout', async ({ world, broker, open }) => {
     const connection = await open({ idleTimeout: 5_000 });
     await world.sleep(4_000);
     assert.equal(await beat(world, connection, 1), 1);
@@ -217,7 +217,7 @@ describe('a connection', () => {
     assert.deepEqual([connection.open, connection.onPurpose, broker.connections.size], [false, true, 0]);
   });
 
-  story('refuses an answer that nobody asked for', async ({ world, broker, open }) => {
+  story('closes on an unexpected correlation id', async ({ world, broker, open }) => {
     broker.on<HeartbeatRequest, HeartbeatResponse>(HEARTBEAT, (_, __, ___, connection) => {
       connection.write([Uint8Array.of(0, 0, 0, 4, 0, 0, 77, 77)]);
       return undefined;
@@ -227,7 +227,7 @@ describe('a connection', () => {
     assert.equal(connection.open, false);
   });
 
-  story('says which versions are missing', async ({ world, broker, open }) => {
+  story('negotiates the version and rejects an unsupported one', async ({ world, broker, open }) => {
     broker.on(VERSIONS, () => broker.apiVersions({ 12: 1 }));
     const connection = await open();
     assert.equal(await beat(world, connection, 1), 1);
@@ -238,7 +238,7 @@ describe('a connection', () => {
 
 describe('the handshake', () => {
   story(
-    'falls back when the broker answers UNSUPPORTED_VERSION in version 0 (KIP-511)',
+    'falls back when the broker returns UNSUPPORTED_VERSION in version 0 (KIP-511)',
     async ({ world, broker, open }) => {
       broker.on(VERSIONS, (_, version, reply) => {
         if (version <= 2) return broker.apiVersions({ 18: 2 });
@@ -268,18 +268,18 @@ describe('the handshake', () => {
     );
   });
 
-  story('is given up in time, and leaves nothing behind', async ({ world, broker, open }) => {
+  story('times out without leaking the connection', async ({ world, broker, open }) => {
     broker.on(VERSIONS, () => undefined);
     await assert.rejects(open(), { code: 'CONNECTION_FAILED', retriable: true, message: /within 500 ms/ });
     await world.sleep(20);
     assert.equal(broker.connections.size, 0);
   });
 
-  story('is refused where nobody listens, with what to do', async ({ open }) => {
+  story('fails with a hint when the connection is refused', async ({ open }) => {
     await assert.rejects(open({ port: 1 }), {
       code: 'CONNECTION_FAILED',
       message:
-        /cannot connect to broker:1: nothing listens there \(ECONNREFUSED\).*Check that the broker runs/,
+        /cannot connect to broker:1: connection refused \(ECONNREFUSED\).*Check that the broker is running/,
     });
   });
 });

@@ -167,7 +167,7 @@ export class KafkaConnection implements ConnectionHandler {
   closed(error: Error | undefined): void {
     if (this.#over !== undefined) return;
     const { what, hint, retriable } = brokenReason(error);
-    const early = this.#inFlight.length > 0 ? ' before it answered' : '';
+    const early = this.#inFlight.length > 0 ? ' before it responded' : '';
     // A broker that requires SASL closes the connection at the first unauthenticated request.
     const first = this.#inFlight.first();
     const noLogin =
@@ -177,7 +177,7 @@ export class KafkaConnection implements ConnectionHandler {
         retriable,
         broker: this.name,
         cause: error,
-        hint: hint ?? (noLogin ? 'If the cluster asks for a login, set `sasl`.' : undefined),
+        hint: hint ?? (noLogin ? 'If the cluster requires authentication, set `sasl`.' : undefined),
       }),
     );
   }
@@ -283,7 +283,7 @@ export class KafkaConnection implements ConnectionHandler {
       const expected = request === undefined ? 'none' : String(request.correlationId);
       throw clientError(
         'PROTOCOL_ERROR',
-        `the answer to request ${correlationId} came; expected: ${expected}`,
+        `received a response with correlation id ${correlationId}, expected ${expected}`,
       );
     }
     this.#inFlight.shift();
@@ -346,7 +346,7 @@ export class KafkaConnection implements ConnectionHandler {
       }
       this.close(
         this.#failure(
-          `the broker has not answered ${oldest.api} for ${oldest.patience} ms: the connection is given up`,
+          `closed the connection after ${oldest.patience} ms without a response to ${oldest.api}`,
         ),
       );
     } else if (this.#queue.length === 0 && now >= this.#lastUsed + idleTimeout) {

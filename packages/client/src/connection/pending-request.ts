@@ -102,14 +102,14 @@ export class PendingRequest {
   timedOut(): void {
     const { connection, failure } = this;
     if (connection !== undefined) {
-      const message = `${this.api} was not answered within ${this.timeout} ms`;
+      const message = `no response to ${this.api} within ${this.timeout} ms`;
       this.reject(clientError('TIMED_OUT', message, { retriable: true, broker: connection.name }));
       this.#endConnection(message);
       return;
     }
-    const why = failure === undefined ? '' : `; the last try failed with ${failure.message}`;
+    const why = failure === undefined ? '' : `; the last attempt failed with ${failure.message}`;
     this.reject(
-      clientError('TIMED_OUT', `${this.api} found no connection within ${this.timeout} ms${why}`, {
+      clientError('TIMED_OUT', `no connection for ${this.api} within ${this.timeout} ms${why}`, {
         retriable: true,
         cause: failure,
       }),
@@ -125,7 +125,7 @@ export class PendingRequest {
       this.reject(aborted(signal, this.api));
       // An abort does not indicate a broker failure.
       if (this.endsConnection && this.connection !== undefined) this.connection.onPurpose = true;
-      this.#endConnection(`${this.api} was given up`);
+      this.#endConnection(`${this.api} was aborted`);
     };
     signal.addEventListener('abort', this.#onAbort, { once: true });
   }
@@ -133,7 +133,7 @@ export class PendingRequest {
   #endConnection(why: string): void {
     const { connection } = this;
     if (!this.endsConnection || connection === undefined) return;
-    const message = `the connection was ended: ${why}`;
+    const message = `the client closed the connection: ${why}`;
     connection.close(clientError('CONNECTION_FAILED', message, { retriable: true, broker: connection.name }));
   }
 

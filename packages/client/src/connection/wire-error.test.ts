@@ -7,11 +7,11 @@ import { produceRequest, newProduceRequest } from '@moldau/protocol/generated/pr
 import { clientError } from '../errors/kafka-error.ts';
 import { unreadable, unwritable } from './wire-error.ts';
 
-test('a field that the version lacks takes a newer broker, any other is an argument that cannot be sent', () => {
+test('maps a field missing from the version to UNSUPPORTED_BY_BROKER and other encode errors to INVALID_ARGUMENT', () => {
   const message = newProduceRequest({ transactionalId: 'x', acks: 2 ** 20 });
   try {
     produceRequest.encode(new Writer(), message, produceRequest.highestVersion);
-    assert.fail('2^20 is no int16');
+    assert.fail('2^20 does not fit an int16');
   } catch (error) {
     assert.ok(error instanceof EncodeError);
     const told = unwritable(error, 'Produce', '1 at host:9092');
@@ -19,13 +19,13 @@ test('a field that the version lacks takes a newer broker, any other is an argum
   }
   const tooOld = unwritable(new EncodeError('field', 'cannot be said in this version'), 'Produce', '1');
   assert.equal(tooOld.code, 'UNSUPPORTED_BY_BROKER');
-  assert.match(tooOld.hint ?? '', /newer broker/);
+  assert.match(tooOld.hint ?? '', /Upgrade the broker/);
 });
 
-test('an answer that cannot be read names the broker, and keeps what is known better', () => {
+test('adds the broker to a decode error and keeps an existing hint', () => {
   const plain = unreadable(new RangeError('beyond the end'), '1 at host:9092');
   assert.deepEqual([plain.code, plain.broker], ['PROTOCOL_ERROR', '1 at host:9092']);
-  assert.match(plain.message, /cannot be read: beyond the end/);
+  assert.match(plain.message, /cannot decode the broker's response: beyond the end/);
   const known = unreadable(clientError('PROTOCOL_ERROR', 'speaks TLS', { hint: 'Set tls.' }), '2');
   assert.deepEqual([known.broker, known.hint], ['2', 'Set tls.']);
   assert.match(known.message, /speaks TLS/);

@@ -12,7 +12,7 @@ export function unwritable(cause: EncodeError, api: string, broker: string): Kaf
     {
       broker,
       cause,
-      hint: tooOld ? 'It takes a newer broker, or a call without that field.' : undefined,
+      hint: tooOld ? 'Upgrade the broker, or omit that field.' : undefined,
     },
   );
 }
@@ -20,7 +20,7 @@ export function unwritable(cause: EncodeError, api: string, broker: string): Kaf
 /** Creates the error for a response that cannot be decoded. A KafkaError keeps its code and hint. */
 export function unreadable(cause: unknown, broker: string): KafkaError {
   if (cause instanceof KafkaError) return retold(cause, { broker });
-  return clientError('PROTOCOL_ERROR', `the broker's answer cannot be read: ${(cause as Error).message}`, {
+  return clientError('PROTOCOL_ERROR', `cannot decode the broker's response: ${(cause as Error).message}`, {
     broker,
     cause,
   });

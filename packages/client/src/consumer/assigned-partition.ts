@@ -322,7 +322,7 @@ export class AssignedPartition {
     this.#owned = new OwnedPosition(this);
     const { topic, partition } = this;
     before.end(
-      clientError('POSITION_MOVED', 'the partition is read from elsewhere now', { topic, partition }),
+      clientError('POSITION_MOVED', 'the partition\'s position was changed by a seek or reset', { topic, partition }),
     );
   }
 

@@ -33,7 +33,7 @@ function assignmentsOf(
   });
 }
 
-test('a partition that was lost during its revocation and came back outlives the end of that revocation', async () => {
+test('keeps a partition that was lost and reassigned while its revocation was pending', async () => {
   let workEnds = (): void => {};
   const assignments = assignmentsOf(new SimulatedClock(), {
     workEnded: () => new Promise<void>((resolve) => (workEnds = resolve)),
@@ -51,7 +51,7 @@ test('a partition that was lost during its revocation and came back outlives the
   assert.equal(assignments.get(P), back);
 });
 
-test('a listener that never settles is not waited for behind the deadline: nothing is committed, the others are called, and it is named', async () => {
+test('times out a hung revoked listener, skips the commit, calls the other listeners and reports the stall', async () => {
   const clock = new SimulatedClock();
   const said: string[] = [];
   const assignments = assignmentsOf(clock, {
@@ -81,14 +81,14 @@ test('a listener that never settles is not waited for behind the deadline: nothi
   assert.equal(owned.closed, true);
   assert.match(
     assignments.listeners.stalled!,
-    /`revoked` listener .* within 9000 ms, and t-0 went without it/,
+    /`revoked` listener .* within 9000 ms; t-0 was released/,
   );
   settle();
   await settled();
   assert.equal(assignments.listeners.stalled, undefined);
 });
 
-test('a listener that throws is told, and does not stop the others; nothing is committed', async () => {
+test('reports a listener that throws, calls the others and skips the commit', async () => {
   const said: string[] = [];
   const assignments = assignmentsOf(new SimulatedClock(), {
     workEnded: async () => {},
@@ -106,7 +106,7 @@ test('a listener that throws is told, and does not stop the others; nothing is c
   assert.deepEqual(said, ['mine', 'called']);
 });
 
-test('a commit that does not end is not waited for behind the deadline', async () => {
+test('stops waiting for a hung commit at the deadline', async () => {
   const clock = new SimulatedClock();
   const assignments = assignmentsOf(clock, {
     workEnded: async () => {},

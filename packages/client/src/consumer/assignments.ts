@@ -117,14 +117,14 @@ export class Assignments {
       failed(error);
     } finally {
       timer.cancel();
-      this.#drop(partitions, 'the partition was given up in a rebalance');
+      this.#drop(partitions, 'the partition was revoked in a rebalance');
     }
   }
 
   lost(lost: readonly TopicPartition[]): void {
     this.#drop(
       this.#own(lost),
-      'the partition was lost: the member was thrown out of its group, or too late',
+      'the partition was lost because the member was fenced or missed a deadline',
     );
     this.listeners.lost(lost);
   }

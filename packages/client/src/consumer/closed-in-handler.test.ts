@@ -6,9 +6,9 @@ import { describe } from 'node:test';
 import { consume, story } from '../testing/consumer-story.ts';
 import { Handlers, text } from '../testing/held-handlers.ts';
 
-void describe('close in a handler', () => {
+void describe('close()', () => {
   story(
-    'returns, and its record is committed when it has ended',
+    'in a handler returns, and the record is committed after the handler finishes',
     async ({ world, partition, client, commits }) => {
       partition.write('a', 'b', 'c');
       const consumer = consume(client);
@@ -19,7 +19,7 @@ void describe('close in a handler', () => {
           seen.push(text(value));
           if (seen.length < 2) return;
           await consumer.close();
-          assert.equal(commits.at(-1), 1, 'what is done is committed');
+          assert.equal(commits.at(-1), 1, 'processed records are committed');
           await world.sleep(100);
         },
       });
@@ -30,7 +30,7 @@ void describe('close in a handler', () => {
     },
   );
 
-  story('of a record that fails then: it is not committed', async ({ world, partition, client, commits }) => {
+  story('in a handler that then throws does not commit the record', async ({ world, partition, client, commits }) => {
     partition.write('a', 'b', 'c');
     const consumer = consume(client);
     const mine = new Error('mine');
@@ -48,7 +48,7 @@ void describe('close in a handler', () => {
     await world.sleep(10);
   });
 
-  story('several at once wait for nobody', async ({ world, partition, client, commits }) => {
+  story('in several concurrent handlers does not deadlock', async ({ world, partition, client, commits }) => {
     partition.write('a', 'b', 'c');
     const consumer = consume(client);
     const began = world.scheduler.clock.monotonic();
@@ -58,7 +58,7 @@ void describe('close in a handler', () => {
     assert.ok(world.scheduler.clock.monotonic() - began < 5_000);
   });
 
-  story('from elsewhere waits for the handler', async ({ world, partition, client, commits }) => {
+  story('outside a handler waits for the handler', async ({ world, partition, client, commits }) => {
     partition.write('a', 'b');
     const consumer = consume(client);
     const handlers = new Handlers(world, consumer);
@@ -73,7 +73,7 @@ void describe('close in a handler', () => {
   });
 
   story(
-    'in the body of a loop: the record in hand is not finished',
+    'in a loop body does not commit the current record',
     async ({ world, partition, client, commits }) => {
       partition.write('a', 'b', 'c');
       const consumer = consume(client);

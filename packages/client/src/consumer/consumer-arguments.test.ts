@@ -11,7 +11,7 @@ const AT = { topic: 't', partition: 0 };
 const refused = { name: 'KafkaError', code: 'INVALID_ARGUMENT' };
 
 void describe('a consumer', () => {
-  void it('takes offsets and times that are some, and refuses others, promises by their promise', () =>
+  void it('rejects invalid offsets and timestamps, asynchronously in async methods', () =>
     inEachWorld(async (world) => {
       const cluster = new ScriptedCluster(world);
       const [partition] = cluster.topic('t', [{ leader: 1, epoch: 3 }]);
@@ -36,7 +36,7 @@ void describe('a consumer', () => {
       await client.close();
     }));
 
-  void it('refuses assignors that are none, and its own where the brokers assign', () =>
+  void it('rejects invalid assignors, and custom assignors with the consumer protocol', () =>
     inEachWorld(async (world) => {
       const client = new ScriptedCluster(world).client();
       const own = { name: 'mine', assign: () => new Map() };
@@ -49,7 +49,7 @@ void describe('a consumer', () => {
       await client.close();
     }));
 
-  void it('may be read after a run that was refused', () =>
+  void it('is still readable after run() rejected its options', () =>
     inEachWorld(async (world) => {
       const cluster = new ScriptedCluster(world);
       cluster.topic('t', [{ leader: 1, epoch: 3 }])[0]!.write('a');
@@ -62,7 +62,7 @@ void describe('a consumer', () => {
       await client.close();
     }));
 
-  void it('of a client that is closed does not begin to wait', () =>
+  void it('throws CLOSED instead of waiting if the client is closed', () =>
     inEachWorld(async (world) => {
       const client = new ScriptedCluster(world).client();
       const before = createConsumer(client, { assign: [AT] });

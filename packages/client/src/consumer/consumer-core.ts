@@ -260,7 +260,7 @@ export class ConsumerCore {
     await waitAtMost(this.cluster.clock, timeout, committed, () => {
       failure = clientError(
         'TIMED_OUT',
-        `the last commit was not answered within ${Math.round(timeout)} ms`,
+        `the final commit did not complete within ${Math.round(timeout)} ms`,
         {
           retriable: true,
           group: this.settings.group?.groupId,

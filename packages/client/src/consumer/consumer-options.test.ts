@@ -6,7 +6,7 @@ import { Subscription } from './subscription.ts';
 
 const refused = { name: 'KafkaError', code: 'INVALID_ARGUMENT' };
 
-void it('what no request can carry is refused when the consumer is made, not by each of its requests', () => {
+void it('rejects sizes and timeouts that do not fit an int32 at construction', () => {
   for (const name of ['minBytes', 'maxWait', 'maxBytes', 'maxBytesPerPartition']) {
     for (const value of [-1, 1.5, Number.NaN, Infinity, 2 ** 31, '5', null]) {
       if (value === null) continue;
@@ -21,7 +21,7 @@ void it('what no request can carry is refused when the consumer is made, not by 
   }
 });
 
-void it('what is no text is no name', () => {
+void it('rejects group, instance and topic names that are not non-empty strings', () => {
   for (const options of [{ group: 5 }, { group: '' }, { group: 'g', instanceId: 5 }]) {
     assert.throws(() => consumerSettings(options as unknown as CommonConsumerOptions), refused);
   }

@@ -231,7 +231,7 @@ function atLeast(name: string, value: number, least: number, most = Number.MAX_S
   const upTo = most === Number.MAX_SAFE_INTEGER ? 'or more' : `to ${most}`;
   throw clientError(
     'INVALID_ARGUMENT',
-    `${name} is ${value}; it has to be a whole number of ${least} ${upTo}`,
+    `${name} must be an integer of ${least} ${upTo}, got ${value}`,
   );
 }
 
@@ -240,11 +240,11 @@ function text(name: string, value: string | undefined): void {
   if (value === undefined || (typeof value === 'string' && value !== '')) return;
   throw clientError(
     'INVALID_ARGUMENT',
-    `${name} is ${JSON.stringify(value)}; it has to be a text that is not empty`,
+    `${name} must be a non-empty string, got ${JSON.stringify(value)}`,
   );
 }
 
 function oneOf<T extends string>(name: string, value: T, values: readonly T[]): T {
   if (values.includes(value)) return value;
-  throw clientError('INVALID_ARGUMENT', `${name} is ${value}; it has to be one of ${values.join(', ')}`);
+  throw clientError('INVALID_ARGUMENT', `${name} must be one of ${values.join(', ')}, got ${value}`);
 }

@@ -13,9 +13,9 @@ import { createConsumer } from './consumer.ts';
 
 const whyStalled = ({ status }: Consumer): string => (status.state === 'stalled' ? status.why : status.state);
 
-void describe('the status of a consumer', () => {
+void describe('consumer status', () => {
   story(
-    'names the partition of which a transaction holds back the records, once it is open for long',
+    'reports a partition that is blocked by a long-running transaction',
     async ({ world, cluster, partition, client }) => {
       partition.write('a');
       partition.write('b');
@@ -43,7 +43,7 @@ void describe('the status of a consumer', () => {
   );
 
   story(
-    'names the leader that does not answer from its first silence on',
+    'reports an unresponsive leader after the first timeout',
     async ({ world, cluster, client }) => {
       let silent = true;
       cluster.broker(1).on(FETCH, (request, _, reply) => {
@@ -61,7 +61,7 @@ void describe('the status of a consumer', () => {
     },
   );
 
-  story('says why its group cannot be joined', async ({ world, cluster, client }) => {
+  story('reports why the group cannot be joined', async ({ world, cluster, client }) => {
     cluster.features = { 'group.version': 1 };
     for (const broker of cluster.brokers)
       broker.on(FIND_COORDINATOR, ({ coordinatorKeys }) => {
@@ -80,7 +80,7 @@ void describe('the status of a consumer', () => {
     }
   });
 
-  story('says that a topic was deleted', async ({ world, cluster, client }) => {
+  story('reports a deleted topic', async ({ world, cluster, client }) => {
     const consumer = createConsumer(client, { assign: [{ topic: 't', partition: 0 }] });
     consumer.start();
     await world.sleep(1_000);
@@ -88,7 +88,7 @@ void describe('the status of a consumer', () => {
     cluster.topics.delete('t');
     await client.refreshMetadata('the topic is gone');
     await world.sleep(40_000);
-    assert.match(whyStalled(consumer), /there is no such topic/);
+    assert.match(whyStalled(consumer), /the topic does not exist/);
     await consumer.close();
   });
 });

@@ -64,7 +64,7 @@ export function consumerStatus(inputs: StatusInputs): ConsumerStatus {
   if (inputs.handler !== undefined) return { state: 'stalled', why: inputs.handler };
   if (inputs.listener !== undefined) return { state: 'stalled', why: inputs.listener };
   if (inputs.commits !== undefined) {
-    return { state: 'stalled', why: `commits fail: ${inputs.commits.message}`, error: inputs.commits };
+    return { state: 'stalled', why: `commits are failing: ${inputs.commits.message}`, error: inputs.commits };
   }
   if (inputs.topics !== undefined) {
     return { state: 'stalled', why: `topics: ${inputs.topics.message}`, error: inputs.topics };
@@ -74,7 +74,7 @@ export function consumerStatus(inputs: StatusInputs): ConsumerStatus {
     if (trouble !== undefined && (failures >= STALLED_FROM || trouble.code === 'TIMED_OUT'))
       return { state: 'stalled', why: `${topic}-${number}: ${trouble.message}`, error: trouble };
     if (isHeldBack(partition, inputs.now)) {
-      const why = `${topic}-${number}: a transaction has been open for more than ${LONG_TRANSACTION / 1000} s, and records from offset ${partition.lastStableOffset} on wait for its end`;
+      const why = `${topic}-${number}: a transaction has been open for more than ${LONG_TRANSACTION / 1000} s ` + `and blocks the records from offset ${partition.lastStableOffset}`;
       return { state: 'stalled', why };
     }
   }

@@ -81,19 +81,19 @@ class ClusterConsumer implements Consumer {
     const { assign, topics } = options;
     this.#manual = assign !== undefined;
     if ((assign === undefined) === (topics === undefined)) {
-      throw clientError('INVALID_ARGUMENT', 'a consumer takes either `topics` or `assign`');
+      throw clientError('INVALID_ARGUMENT', 'a consumer requires exactly one of `topics` and `assign`');
     }
     if (topics !== undefined && options.group === undefined) {
       throw clientError(
         'INVALID_ARGUMENT',
-        '`topics` are shared by the members of a group, and there is no `group`',
+        '`topics` requires a `group`',
         {
-          hint: 'Name a `group`, or the partitions to read with `assign`.',
+          hint: 'Set `group`, or list the partitions in `assign`.',
         },
       );
     }
     const subscribed: readonly Subscribed[] = topics ?? assign.map(({ topic }) => topic);
-    if (topics?.length === 0) throw clientError('INVALID_ARGUMENT', 'topics: there are none');
+    if (topics?.length === 0) throw clientError('INVALID_ARGUMENT', '`topics` must not be empty');
     this.#context = context;
     this.#core = new ConsumerCore({
       cluster,
@@ -228,12 +228,12 @@ class ClusterConsumer implements Consumer {
     const partition = this.#core.assignments.expect(at);
     if (typeof to === 'number') {
       if (!Number.isSafeInteger(to) || to < 0)
-        throw clientError('INVALID_ARGUMENT', `${to} is no offset`, at);
+        throw clientError('INVALID_ARGUMENT', `invalid offset ${to}`, at);
       partition.startAt(to, -1, false);
       partition.state = { phase: 'ready' };
     } else {
       const point = startPoint(to);
-      if (point === 'error') throw clientError('INVALID_ARGUMENT', 'nobody can seek to `error`', at);
+      if (point === 'error') throw clientError('INVALID_ARGUMENT', '`error` is not a valid seek target', at);
       partition.resetTo(point);
     }
     this.#core.moved();
@@ -268,7 +268,7 @@ class ClusterConsumer implements Consumer {
 
   assign(assignments: readonly Assignment[]): void {
     if (!this.#manual)
-      throw clientError('INVALID_STATE', 'the group assigns the partitions of this consumer');
+      throw clientError('INVALID_STATE', 'assign() cannot be used on a consumer that subscribes to `topics`');
     this.#core.open();
     const wanted = assignments.map(({ topic, partition, offset }) => ({
       topic: nameOf(topic),
@@ -277,17 +277,17 @@ class ClusterConsumer implements Consumer {
     }));
     for (const { topic, partition, offset } of wanted) {
       if (!Number.isSafeInteger(partition) || partition < 0) {
-        throw clientError('INVALID_ARGUMENT', `${topic}: ${partition} is no partition`);
+        throw clientError('INVALID_ARGUMENT', `invalid partition ${partition} of topic ${topic}`);
       }
       if (offset !== undefined && (!Number.isSafeInteger(offset) || offset < 0)) {
-        throw clientError('INVALID_ARGUMENT', `${offset} is no offset`, { topic, partition });
+        throw clientError('INVALID_ARGUMENT', `invalid offset ${offset}`, { topic, partition });
       }
     }
     const { assignments: own } = this.#core;
     const gone = this.#partitions.filter(
       ({ topic, partition }) => !wanted.some((at) => at.topic === topic && at.partition === partition),
     );
-    own.remove(gone, 'the partition was taken out of the assignment');
+    own.remove(gone, 'the partition was removed from the assignment');
     own.add(wanted);
     for (const at of wanted) if (at.offset !== undefined) this.seek(at, at.offset);
     this.#core.moved();
@@ -327,7 +327,7 @@ class ClusterConsumer implements Consumer {
       const time = typeof at.time === 'number' ? at.time : at.time.getTime();
       // Negative timestamps mean earliest and latest in ListOffsets.
       if (Number.isSafeInteger(time) && time >= 0) return { ...named(at), at: { time } };
-      throw clientError('INVALID_ARGUMENT', `${String(at.time)} is no time`, named(at));
+      throw clientError('INVALID_ARGUMENT', `invalid timestamp ${String(at.time)}`, named(at));
     });
     return await this.#list(queries, options);
   }
@@ -393,8 +393,8 @@ class ClusterConsumer implements Consumer {
   #take(what: string): void {
     this.#core.open();
     if (this.#taker !== undefined) {
-      throw clientError('INVALID_STATE', `${this.#taker} takes the records of this consumer already`, {
-        hint: 'End it first, or make another consumer.',
+      throw clientError('INVALID_STATE', `${this.#taker} is already reading from this consumer`, {
+        hint: 'Stop it first, or create another consumer.',
       });
     }
     this.#taker = what;
@@ -426,7 +426,7 @@ class ClusterConsumer implements Consumer {
 /** @throws KafkaError INVALID_ARGUMENT */
 function checkOffset({ topic, partition, offset }: TopicPartition & { readonly offset: number }): void {
   if (Number.isSafeInteger(offset) && offset >= 0) return;
-  throw clientError('INVALID_ARGUMENT', `${offset} is no offset`, { topic, partition });
+  throw clientError('INVALID_ARGUMENT', `invalid offset ${offset}`, { topic, partition });
 }
 
 function named({ topic, partition }: TopicPartition): TopicPartition {

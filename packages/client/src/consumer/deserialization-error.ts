@@ -13,11 +13,11 @@ export class DeserializationError extends KafkaError {
   constructor(part: 'key' | 'value', serde: string, record: RawRecord, cause: unknown) {
     const why = cause instanceof Error ? cause.message : String(cause);
     super('DESERIALIZATION_FAILED', {
-      message: `the ${part} is not what ${serde} reads: ${why}`,
+      message: `cannot deserialize the ${part} as ${serde}: ${why}`,
       topic: record.topic,
       partition: record.partition,
       offset: record.offset,
-      hint: 'Pass over it with onDeserializationError, or read the topic by its name to see its bytes.',
+      hint: 'Skip it with onDeserializationError, or subscribe by topic name to read the raw bytes.',
       cause,
     });
     this.record = record;

@@ -44,12 +44,12 @@ const ways: readonly (readonly [string, (consumer: Consumer) => Promise<unknown>
       for await (const _ of consumer);
     },
   ],
-  ['a run', (consumer) => consumer.run({ handler: () => {} })],
+  ['run()', (consumer) => consumer.run({ handler: () => {} })],
 ];
 
-void describe('a consumer that has failed', () => {
+void describe('a failed consumer', () => {
   for (const [name, read] of ways)
-    story(`leaves its group when ${name} ends with the error`, async ({ world, client, partition }) => {
+    story(`leaves its group when ${name} throws the error`, async ({ world, client, partition }) => {
       partition.write('a', 'b');
       const group = new Alone();
       const consumer = createConsumer(

@@ -7,8 +7,8 @@ import { brokerError, type KafkaError } from '../errors/kafka-error.ts';
 export function noTopic(topic: string): KafkaError {
   return brokerError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, {
     topic,
-    message: 'there is no such topic',
-    hint: 'Its records are read as soon as it is made; look whether the name is right.',
+    message: 'the topic does not exist',
+    hint: 'Check the name. The consumer starts reading as soon as the topic is created.',
   });
 }
 
@@ -16,6 +16,6 @@ export function noTopic(topic: string): KafkaError {
 export function nothingMatches(): KafkaError {
   return brokerError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, {
     message: 'no topic matches the patterns',
-    hint: 'Those to come are read as soon as they are made; look whether the patterns are right.',
+    hint: 'Check the patterns. The consumer starts reading as soon as a matching topic is created.',
   });
 }

@@ -13,9 +13,9 @@ import { FETCH, type ScriptedPartition } from '../testing/scripted-cluster.ts';
 
 const OFTEN = { autoCommit: { interval: 100 } };
 
-void describe('a topic made anew while a handler is in work', () => {
+void describe('a topic that is recreated while a handler runs', () => {
   story(
-    'nothing that the handler did counts for the new one',
+    'does not inherit the handler\'s progress',
     async ({ world, cluster, partition, client, commits }) => {
       partition.write('a', 'b', 'c');
       const consumer = consume(client, { ...OFTEN, topicRefresh: 200 });
@@ -39,9 +39,9 @@ void describe('a topic made anew while a handler is in work', () => {
   );
 });
 
-void describe('a topic made anew is read at once', () => {
+void describe('a recreated topic is read promptly', () => {
   for (const code of ['UNKNOWN_TOPIC_ID', 'INCONSISTENT_TOPIC_ID', 'UNKNOWN_TOPIC_OR_PARTITION'] as const)
-    story(`when a fetch is refused with ${code}`, async ({ world, cluster, partition, client }) => {
+    story(`when a fetch fails with ${code}`, async ({ world, cluster, partition, client }) => {
       partition.write('a', 'b');
       const consumer = consume(client);
       const seen: string[] = [];
@@ -64,7 +64,7 @@ void describe('a topic made anew is read at once', () => {
       await running;
     });
 
-  story('when it was away for a while', async ({ world, cluster, partition, client }) => {
+  story('after it was missing for a while', async ({ world, cluster, partition, client }) => {
     partition.write('a', 'b');
     const consumer = consume(client);
     const seen: string[] = [];
@@ -84,7 +84,7 @@ void describe('a topic made anew is read at once', () => {
 
 void describe('a log that ends before the position', () => {
   story(
-    'is read from its beginning with `earliest`: nothing of it was seen',
+    'is read from the start with `earliest`',
     async ({ world, partition, client }) => {
       partition.write('a', 'b');
       const consumer = consume(client);
@@ -101,8 +101,8 @@ void describe('a log that ends before the position', () => {
   );
 });
 
-void describe('a log whose beginning is deleted', () => {
-  story('what was read already is processed first', async ({ world, partition, client, commits }) => {
+void describe('a log whose start offset advances', () => {
+  story('delivers already fetched records first', async ({ world, partition, client, commits }) => {
     partition.write('a', 'b', 'c');
     const consumer = consume(client, OFTEN);
     const handlers = new Handlers(world, consumer);

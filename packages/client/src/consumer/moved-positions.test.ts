@@ -18,9 +18,9 @@ import { LIST_OFFSETS } from '../testing/scripted-cluster.ts';
 
 const OFTEN = { autoCommit: { interval: 100 } };
 
-void describe('a seek while handlers are in work', () => {
+void describe('a seek while handlers are running', () => {
   story(
-    'back: nothing of before it is committed, and the replay waits for the handler',
+    'backwards commits no earlier progress and waits for the handler before replaying',
     async ({ world, partition, client, commits }) => {
       partition.write('a', 'b', 'c', 'd');
       const consumer = consume(client, OFTEN);
@@ -33,7 +33,7 @@ void describe('a seek while handlers are in work', () => {
       consumer.seek(AT, 0);
       assert.equal((signal.reason as KafkaError).code, 'POSITION_MOVED');
       await world.sleep(500);
-      assert.deepEqual(handlers.called, ['a', 'b', 'c'], 'a is not replayed beside c');
+      assert.deepEqual(handlers.called, ['a', 'b', 'c'], 'a is not replayed while c is running');
       assert.equal(commits.at(-1), 0);
       await handlers.end('c');
       await world.sleep(250);
@@ -51,7 +51,7 @@ void describe('a seek while handlers are in work', () => {
   );
 
   story(
-    'forward: what was passed over is not processed, and the position is what is committed',
+    'forwards skips records and commits the new position',
     async ({ world, partition, client, commits }) => {
       partition.write('a', 'b', 'c', 'd', 'e');
       const consumer = consume(client, OFTEN);
@@ -72,7 +72,7 @@ void describe('a seek while handlers are in work', () => {
   );
 
   story(
-    'a handler of before it that fails ends nothing and is not tried again',
+    'ignores the failure of an earlier handler and does not retry it',
     async ({ world, partition, client, commits }) => {
       partition.write('a', 'b');
       const consumer = consume(client, OFTEN);
@@ -92,7 +92,7 @@ void describe('a seek while handlers are in work', () => {
   );
 
   story(
-    'to a place that has to be found: nothing is committed until it is known',
+    'to `earliest` commits nothing until the offset is known',
     async ({ world, cluster, partition, client, commits }) => {
       partition.write('a', 'b', 'c');
       const consumer = consume(client, OFTEN);
@@ -123,7 +123,7 @@ void describe('a seek while handlers are in work', () => {
     },
   );
 
-  story('of a partition that a run holds: it is held no more', async ({ world, partition, client }) => {
+  story('clears the backpressure that run() applied to the partition', async ({ world, partition, client }) => {
     partition.write('a', 'b', 'c', 'd');
     const consumer = consume(client);
     const handlers = new Handlers(world, consumer, { maxRecordsOfPartition: 2 });
@@ -136,7 +136,7 @@ void describe('a seek while handlers are in work', () => {
     await closed;
   });
 
-  story('what is told of the old position is ignored', async ({ partition, client, commits }) => {
+  story('ignores RecordSource calls for the old position', async ({ partition, client, commits }) => {
     partition.write('a', 'b', 'c');
     const consumer = consume(client);
     const { source } = consumer;
@@ -158,7 +158,7 @@ void describe('a seek while handlers are in work', () => {
     await consumer.close();
   });
 
-  story('by a handler itself, for its own record', async ({ world, partition, client, commits }) => {
+  story('from a handler to its own record replays that record', async ({ world, partition, client, commits }) => {
     partition.write('a', 'b', 'c');
     const consumer = consume(client, OFTEN);
     const seen: string[] = [];
@@ -177,7 +177,7 @@ void describe('a seek while handlers are in work', () => {
 });
 
 void describe('a seek in a loop', () => {
-  story('over batches: the batch in hand counts no more', async ({ world, partition, client, commits }) => {
+  story('over batches does not commit the current batch', async ({ world, partition, client, commits }) => {
     partition.write('a', 'b', 'c');
     const consumer = consume(client, OFTEN);
     const batches = consumer.batches({ max: 2 });
@@ -198,7 +198,7 @@ void describe('a seek in a loop', () => {
     await consumer.close();
   });
 
-  story('the record in hand counts no more', async ({ world, partition, client, commits }) => {
+  story('over records does not commit the current record', async ({ world, partition, client, commits }) => {
     partition.write('a', 'b', 'c');
     const consumer = consume(client, OFTEN);
     const records = consumer.records();
@@ -212,7 +212,7 @@ void describe('a seek in a loop', () => {
     assert.equal(commits.at(-1), 0);
   });
 
-  story('over the stream of a partition, which goes on', async ({ world, partition, client, commits }) => {
+  story('over a partition stream keeps the stream open', async ({ world, partition, client, commits }) => {
     partition.write('a', 'b');
     const consumer = consume(client, OFTEN);
     const stream = (await consumer.partitionStreams().next()).value!;
@@ -228,7 +228,7 @@ void describe('a seek in a loop', () => {
   });
 
   story(
-    '`processed` of a record that has not come again counts no more',
+    'ignores processed() for a record that was not redelivered yet',
     async ({ world, partition, client, commits }) => {
       partition.write('a', 'b');
       const consumer = consume(client, OFTEN);

@@ -101,7 +101,7 @@ class Chaos {
   readonly #group: RestlessGroup;
   #written = 0;
 
-  // oxlint-disable-next-line eslint/max-params -- put together in one place
+  // oxlint-disable-next-line eslint/max-params -- constructed in one place
   constructor(
     world: World,
     partitions: readonly ScriptedPartition[],
@@ -250,7 +250,7 @@ class Chaos {
   }
 }
 
-test('a consumer reads on after whatever was done to it', () =>
+test('a consumer keeps reading after random seeks, pauses and rebalances', () =>
   inEachWorld(async (world) => {
     const cluster = new ScriptedCluster(world, { brokers: 2 });
     const partitions = cluster.topic(

@@ -94,5 +94,5 @@ export class RebalanceListeners {
 
 function lateness(partitions: readonly TopicPartition[], time: number): string {
   const which = partitions.map(({ topic, partition }) => `${topic}-${partition}`).join(', ');
-  return `a \`revoked\` listener of onRebalance has not settled within ${Math.round(time)} ms, and ${which} went without it, uncommitted`;
+  return `a \`revoked\` listener of onRebalance did not settle within ${Math.round(time)} ms; ${which} ` + 'was released without a commit';
 }

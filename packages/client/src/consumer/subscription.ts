@@ -22,7 +22,7 @@ export class Subscription {
   constructor(subscribed: readonly (Subscribed | AnyTopic)[]) {
     // A plain string would be iterated as one topic per character.
     if (!Array.isArray(subscribed))
-      throw clientError('INVALID_ARGUMENT', '`topics` is no array', { hint: "As in `topics: ['orders']`." });
+      throw clientError('INVALID_ARGUMENT', '`topics` must be an array', { hint: 'For example, `topics: [\'orders\']`.' });
     const names = new Set<string>();
     const patterns: RegExp[] = [];
     for (const one of subscribed) {
@@ -33,7 +33,7 @@ export class Subscription {
       }
       const name: unknown = typeof one === 'string' ? one : (one as AnyTopic | undefined)?.name;
       if (typeof name !== 'string' || name === '')
-        throw clientError('INVALID_ARGUMENT', 'topics: the name of a topic is a text that is not empty');
+        throw clientError('INVALID_ARGUMENT', 'each topic name in `topics` must be a non-empty string');
       names.add(name);
       if (typeof one !== 'string') this.#serdes.set(name, { key: one.key, value: one.value });
     }

@@ -58,7 +58,7 @@ function watchOf(subscribed: (string | RegExp)[], interval = 1_000, image = imag
   return { watch, told, waits, answer, fail, see: (now: ClusterImage) => see(now) };
 }
 
-test('named topics are told before anybody is asked, and not again', async () => {
+test('reports listed topics once, before any request', async () => {
   const { watch, told, answer } = watchOf(['pears', 'apples']);
   watch.start();
   assert.deepEqual(told, [['apples', 'pears']]);
@@ -67,7 +67,7 @@ test('named topics are told before anybody is asked, and not again', async () =>
   watch.close();
 });
 
-test('with a pattern nothing is told until the topics of the cluster are known', async () => {
+test('reports nothing for a pattern until the topic list arrives', async () => {
   const { watch, told, answer } = watchOf(['pears', /^app/]);
   watch.start();
   assert.deepEqual(told, []);
@@ -76,7 +76,7 @@ test('with a pattern nothing is told until the topics of the cluster are known',
   watch.close();
 });
 
-test('a topic that the client knew before is looked for soon once it is gone', async () => {
+test('polls quickly after a previously cached topic is deleted', async () => {
   const { watch, waits, answer, see } = watchOf(['pears'], 300_000, imageOf('pears'));
   watch.start();
   await answer('pears');
@@ -85,10 +85,10 @@ test('a topic that the client knew before is looked for soon once it is gone', a
   watch.close();
 });
 
-test('a cluster that cannot be reached is asked again soon, one that refuses the login when the next look is due', async () => {
+test('retries quickly after a connection error, but not after an authentication error', async () => {
   const soon = watchOf(['pears']);
   soon.watch.start();
-  await soon.fail(clientError('CONNECTION_FAILED', 'nothing listens there', { retriable: true }));
+  await soon.fail(clientError('CONNECTION_FAILED', 'connection refused', { retriable: true }));
   assert.deepEqual(soon.waits, [100]);
   const late = watchOf(['pears']);
   late.watch.start();
@@ -96,7 +96,7 @@ test('a cluster that cannot be reached is asked again soon, one that refuses the
   assert.deepEqual(late.waits, [1_000]);
 });
 
-test('partitions that are added are known after the interval', () =>
+test('detects added partitions after the interval', () =>
   inEachWorld(async (world) => {
     const scripted = new ScriptedCluster(world);
     const [partition] = scripted.topic('t', [{ leader: 1, epoch: 0 }]);
@@ -118,7 +118,7 @@ test('partitions that are added are known after the interval', () =>
     await cluster.close();
   }));
 
-test('while a topic that was named is missing, it is looked for more often', async () => {
+test('polls more often while a listed topic is missing', async () => {
   const { watch, waits, answer } = watchOf(['pears', 'apples'], 30_000);
   watch.start();
   await answer('apples');

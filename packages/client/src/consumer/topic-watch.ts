@@ -80,7 +80,7 @@ export class TopicWatch {
     let wait = interval;
     try {
       // Cached metadata may be minutes old and miss new partitions or a recreated topic.
-      if (this.#looks++ > 0) await cluster.refreshMetadata('a consumer looks at its topics');
+      if (this.#looks++ > 0) await cluster.refreshMetadata('periodic topic refresh');
       const withPatterns = subscription.patterns.length > 0;
       const existing = withPatterns ? await cluster.allTopics({ signal }) : [];
       const topics = subscription.resolve(existing);

@@ -66,9 +66,12 @@ export class KafkaError extends Error {
   readonly code: string;
   /** The numeric Kafka error code, or undefined for a `ClientCode`. */
   readonly errorCode: number | undefined;
-  readonly retriable: boolean;
-  readonly fatal: boolean;
-  readonly abortable: boolean;
+/** Whether the same call may succeed later. */
+readonly retriable: boolean;
+/** Whether the producer or consumer is unusable and must be closed. */
+readonly fatal: boolean;
+/** Whether the current transaction must be aborted. A new one may succeed. */
+readonly abortable: boolean;
   readonly topic: string | undefined;
   readonly partition: number | undefined;
   readonly offset: number | undefined;
@@ -123,7 +126,7 @@ function sentence(code: string, details: KafkaErrorDetails): string {
     details.broker === undefined ? undefined : `broker ${details.broker}`,
   ].filter((part) => part !== undefined);
   const at = where.length === 0 ? '' : ` (${where.join(', ')})`;
-  const what = `${code}: ${details.message ?? 'no details are known'}${at}`;
+  const what = `${code}: ${details.message ?? 'no details available'}${at}`;
   if (details.hint === undefined) return what;
   return `${what}${/[.!?]$/.test(what) ? '' : '.'} ${details.hint}`;
 }

@@ -21,8 +21,8 @@ function refusing(...offsets: readonly number[]): ExactlyOnceBench & { readonly 
   return b;
 }
 
-describe('exactly once, otherwise', () => {
-  test('a record that keeps failing is a dead letter, in one transaction with its position; the others are processed alone', async () => {
+describe('exactlyOnce with onFailure', () => {
+  test('processes a failed batch record by record and commits the dead letter with its offset', async () => {
     const b = refusing(5);
     b.start({ ...ONE, otherwise: deadLetter('dlt') });
     const [p, q] = [new FakePartition(0), new FakePartition(1)];
@@ -49,7 +49,7 @@ describe('exactly once, otherwise', () => {
     assert.equal(await b.result, 'ended');
   });
 
-  test('attempts first, as often as `retry` says; a record that was alone already is not called once more', async () => {
+  test('retries as configured and does not repeat a single-record batch', async () => {
     const b = refusing(4);
     b.start({ otherwise: deadLetter('dlt') });
     const p = new FakePartition(0);
@@ -63,7 +63,7 @@ describe('exactly once, otherwise', () => {
     assert.deepEqual(b.said, ['abort', 'send dlt 0:4 poison 4 #2', 'offsets 0:5', 'commit']);
   });
 
-  test('skip: the position is committed without it, and the channel tells', async () => {
+  test('skip commits past the record and publishes an event', async () => {
     const told: string[] = [];
     const listen = (message: unknown): unknown => {
       const { event, group, offset, attempts } = message as ProcessingMessage;
@@ -83,7 +83,7 @@ describe('exactly once, otherwise', () => {
     assert.deepEqual(told, ['retry g 4 #1', 'skipped g 4 #2']);
   });
 
-  test('a dead letter whose transaction is aborted: its record is read again, with what follows, and nothing before it', async () => {
+  test('rewinds to the failed record if the dead letter\'s transaction aborts', async () => {
     const b = refusing(5);
     b.start({ ...ONE, otherwise: deadLetter('dlt') });
     b.sendFails = [new KafkaError('NOT_ENOUGH_REPLICAS', { retriable: true })];
@@ -103,7 +103,7 @@ describe('exactly once, otherwise', () => {
     ]);
   });
 
-  test('a dead letter that can never be sent ends it before its record', async () => {
+  test('stops before the record if its dead letter fails permanently', async () => {
     const b = refusing(4);
     b.start({ ...ONE, otherwise: deadLetter('dlt') });
     b.sendFails = [new KafkaError('MESSAGE_TOO_LARGE')];
@@ -115,7 +115,7 @@ describe('exactly once, otherwise', () => {
     assert.deepEqual(b.said, ['abort', 'abort', 'rewind 0 4']);
   });
 
-  test('what a serde refused goes the same way, without calling the handler; with `stop` it ends it', async () => {
+  test('applies onFailure to an undecodable record without calling the handler', async () => {
     const b = refusing();
     b.start({ otherwise: deadLetter('dlt') });
     const p = new FakePartition(0);
@@ -128,7 +128,7 @@ describe('exactly once, otherwise', () => {
     assert.equal(((await stops.result) as KafkaError).code, 'DESERIALIZATION_FAILED');
   });
 
-  test('a revocation waits for the record at hand only; the rest is read by the next owner', async () => {
+  test('a revocation waits only for the current record', async () => {
     const b = refusing(4, 5, 6);
     let finish = (): void => {};
     const refuse = b.handler;
@@ -149,7 +149,7 @@ describe('exactly once, otherwise', () => {
     assert.deepEqual(b.committed, []);
   });
 
-  test('the transaction of the group or the producer that fails is no failure of its record', async () => {
+  test('does not count a group or producer error as a record failure', async () => {
     const b = new ExactlyOnceBench().start({ ...ONE, otherwise: 'skip' });
     const fenced = new KafkaError('PRODUCER_FENCED', { fatal: true });
     b.commitFails = [new KafkaError('ILLEGAL_GENERATION', { abortable: true }), fenced];
@@ -163,8 +163,8 @@ describe('exactly once, otherwise', () => {
     assert.deepEqual(b.committed, []);
   });
 
-  test('a producer of its own is refused: the letter would not be in the transaction', async () => {
-    const producer = { send: () => assert.fail('not here') };
+  test('rejects a dead-letter producer, which would be outside the transaction', async () => {
+    const producer = { send: () => assert.fail('must not be called') };
     const b = new ExactlyOnceBench().start({ otherwise: deadLetter('dlt', { producer }) });
     assert.match(((await b.result) as Error).message, /INVALID_ARGUMENT: .*producer/);
   });

@@ -5,8 +5,8 @@ import { setImmediate as settled } from 'node:timers/promises';
 import { clientError, KafkaError } from '../errors/kafka-error.ts';
 import { ExactlyOnceBench, FakePartition } from '../testing/exactly-once-bench.ts';
 
-describe('exactly once', () => {
-  test('what comes within maxWait is one transaction, with one position for each partition', async () => {
+describe('exactlyOnce', () => {
+  test('puts the records that arrive within maxWait into one transaction, with one offset per partition', async () => {
     const b = new ExactlyOnceBench().start();
     const [p, q] = [new FakePartition(0), new FakePartition(1)];
     await b.push(p, 4, 5);
@@ -19,7 +19,7 @@ describe('exactly once', () => {
     assert.equal(await b.result, 'ended');
   });
 
-  test('an abort reads every partition again from its first record, behind a back-off; a handler that goes on throwing ends it', async () => {
+  test('rewinds all partitions after an abort, and stops if the handler keeps throwing', async () => {
     const b = new ExactlyOnceBench().start();
     const mine = new Error('mine');
     b.handler = () => {
@@ -38,7 +38,7 @@ describe('exactly once', () => {
     assert.equal(await b.result, mine);
   });
 
-  test('a member that was thrown out goes on with what it gets; a fenced producer ends it', async () => {
+  test('continues after ILLEGAL_GENERATION and stops after PRODUCER_FENCED', async () => {
     const b = new ExactlyOnceBench().start();
     b.commitFails = [1, 2, 3].map(() => new KafkaError('ILLEGAL_GENERATION', { abortable: true }));
     const p = new FakePartition(0);
@@ -55,7 +55,7 @@ describe('exactly once', () => {
     assert.equal(await b.result, fenced);
   });
 
-  test('a partition is given up when its transaction is over, and without waiting for more records', async () => {
+  test('a revocation stops collecting and waits for the transaction', async () => {
     const b = new ExactlyOnceBench().start();
     let finish = (): void => {};
     b.handler = () => new Promise<void>((resolve) => (finish = resolve));
@@ -71,7 +71,7 @@ describe('exactly once', () => {
     await b.revoke!([p], new AbortController().signal);
   });
 
-  test("at the deadline, or when a partition is lost, the transaction is aborted; what is another's is not rewound", async () => {
+  test('aborts at the revocation deadline or on partition loss, and rewinds only owned partitions', async () => {
     const b = new ExactlyOnceBench().start();
     b.handler = () => new Promise<void>(() => {});
     const [p, q] = [new FakePartition(0), new FakePartition(1)];
@@ -91,7 +91,7 @@ describe('exactly once', () => {
     assert.deepEqual(b.said, ['abort']);
   });
 
-  test('the consumer commits nothing by itself meanwhile, and hears of what transactions committed, which frees its buffers', async () => {
+  test('suspends auto-commit and reports transactional commits to the source', async () => {
     const b = new ExactlyOnceBench().start();
     const p = new FakePartition(0);
     b.commitFails = [new KafkaError('ILLEGAL_GENERATION', { abortable: true })];
@@ -108,7 +108,7 @@ describe('exactly once', () => {
     assert.equal(b.ownCommits, true);
   });
 
-  test('while no records come, what the consumer passed over is committed; never while a transaction is open', async () => {
+  test('commits skipped offsets while idle, but never during a transaction', async () => {
     const b = new ExactlyOnceBench().start();
     await b.advance(0);
     await b.advance(1_000);
@@ -127,7 +127,7 @@ describe('exactly once', () => {
     assert.equal(await b.result, 'ended');
   });
 
-  test('a partition whose position is moved: the transaction is aborted, and nothing is rewound to where it was', async () => {
+  test('aborts on a position change without rewinding that partition', async () => {
     const b = new ExactlyOnceBench().start();
     b.handler = () => new Promise<void>(() => {});
     const [p, q] = [new FakePartition(0), new FakePartition(1)];
@@ -144,7 +144,7 @@ describe('exactly once', () => {
     assert.deepEqual(b.said, ['offsets 0:3', 'commit']);
   });
 
-  test('trouble that passes does not count as an attempt of the handler', async () => {
+  test('does not count transient errors as handler attempts', async () => {
     const b = new ExactlyOnceBench().start();
     const p = new FakePartition(0);
     b.commitFails = [1, 2, 3].map(() => new KafkaError('ILLEGAL_GENERATION', { abortable: true }));

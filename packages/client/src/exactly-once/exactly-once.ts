@@ -331,7 +331,7 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
 
   /** Aborts the transaction when one of its partitions is lost or its position changes. */
   readonly #lost = (): void =>
-    this.#cut?.abort(new Error('a partition of the transaction was lost, or its position was moved'));
+    this.#cut?.abort(new Error('a partition in the transaction was lost or its position changed'));
 
   async #giveUp(partitions: readonly OwnedPartition[], deadline: AbortSignal): Promise<void> {
     const batch = this.#batch;

@@ -40,7 +40,7 @@ export class LastWord {
     if (typeof otherwise === 'object' && otherwise.producer !== undefined)
       throw clientError(
         'INVALID_ARGUMENT',
-        'a dead letter of exactlyOnce is sent in the transaction: deadLetter takes no `producer` here',
+        'exactlyOnce sends dead letters in its transaction; remove `producer` from deadLetter()',
       );
     this.#otherwise = otherwise;
     this.#consumer = consumer;
@@ -66,7 +66,7 @@ export class LastWord {
   }
 
   /** Publishes an event on the `moldau.processing` channel. */
-  // oxlint-disable-next-line eslint/max-params -- one message
+  // oxlint-disable-next-line eslint/max-params -- the fields of one event
   tell(
     event: ProcessingMessage['event'],
     { topic, partition, offset, key }: RawRecord | ConsumerRecord,
@@ -97,7 +97,7 @@ export function undeliverable(topic: string, raw: RawRecord, cause: unknown): Ka
   const code = cause instanceof KafkaError ? cause.code : 'INVALID_STATE';
   const why = cause instanceof Error ? cause.message : String(cause);
   return new KafkaError(code, {
-    message: `a dead letter cannot be sent to ${topic}, so it ends before the record: ${why}`,
+    message: `exactlyOnce stopped at this record because its dead letter cannot be sent to ${topic}: ${why}`,
     topic: raw.topic,
     partition: raw.partition,
     offset: raw.offset,

@@ -130,7 +130,7 @@ export class Accumulator {
       message: `a record of ${size} bytes is larger than ${setting} (${limit})`,
       topic: queue.topic,
       partition: queue.partition,
-      hint: `Raise the producer's ${setting}${setting === 'maxRequestSize' ? ' and the topic’s max.message.bytes' : ''}, or send less.`,
+      hint: `Raise the producer's ${setting}${setting === 'maxRequestSize' ? ' and the topic’s max.message.bytes' : ''}, ` + 'or send smaller records.',
     });
   }
 }

@@ -37,7 +37,7 @@ class FlushedSender {
   }
 }
 
-test('waits for what is in batches and in line, and not for what is over', async () => {
+test('waits for batches and queued records, but not for completed ones', async () => {
   const [first, settled] = [batch(), batch()];
   settled.acknowledge(0, -1);
   const sender = new FlushedSender(first, settled);
@@ -52,7 +52,7 @@ test('waits for what is in batches and in line, and not for what is over', async
   assert.deepEqual([log, sender.flushing], [['done'], 0]);
 });
 
-test('tells the first failure, when nothing is left', async () => {
+test('throws the first failure after all records complete', async () => {
   const [failing, other] = [batch(), batch()];
   const sender = new FlushedSender(failing, other);
   const done = allSettled(sender, []);

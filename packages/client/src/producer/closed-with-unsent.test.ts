@@ -37,13 +37,13 @@ function story(name: string, tell: (story: Story) => Promise<void>): void {
 
 const failure = (call: Promise<unknown>): Promise<KafkaError> =>
   call.then(
-    () => assert.fail('it did not fail'),
+    () => assert.fail('expected the call to fail'),
     (error: KafkaError) => error,
   );
 
-void describe('a producer that is closed while its broker does not answer', () => {
+void describe('closing a producer whose broker is unresponsive', () => {
   story(
-    'tells it once: the client that is closed twice, or by `await using`, throws once',
+    'throws only once, even if closed twice or by `await using`',
     async ({ cluster, client }) => {
       await cluster.broker(2).stop();
       const kafka = new Kafka(client);
@@ -58,7 +58,7 @@ void describe('a producer that is closed while its broker does not answer', () =
     },
   );
 
-  story('waits for 8 s, and tells how many of which topics are left', async ({ cluster, client }) => {
+  story('waits 8 s and reports the unacknowledged records per topic', async ({ cluster, client }) => {
     cluster.topic('other', [{ leader: 3, epoch: 0 }]);
     cluster.broker(3).on(PRODUCE, () => undefined);
     await cluster.broker(2).stop();
@@ -86,11 +86,11 @@ void describe('a producer that is closed while its broker does not answer', () =
       assert.equal(code, 'CLOSED');
       assert.match(message, /it was not stored/);
     }
-    assert.match(c!.message, /may have stored it all the same/);
+    assert.match(c!.message, /may have stored it/);
     await producer.close();
   });
 
-  story('takes no longer than it is told to', async ({ cluster, client }) => {
+  story('respects the timeout passed to close()', async ({ cluster, client }) => {
     cluster.broker(2).on(PRODUCE, () => undefined);
     const producer = createProducer(client, { closeTimeout: 5_000 });
     void failure(producer.send('t', { value: 'a' }));
@@ -100,7 +100,7 @@ void describe('a producer that is closed while its broker does not answer', () =
   });
 });
 
-void describe('a record that is said not to be stored', () => {
+void describe('a record that is reported as not stored', () => {
   /** Delays broker 2's ApiVersions response, so that requests wait for the connection. */
   const slow = ({ cluster, world }: Story): void => {
     const broker = cluster.broker(2);
@@ -110,7 +110,7 @@ void describe('a record that is said not to be stored', () => {
     });
   };
 
-  story('never leaves later: given up', async (at) => {
+  story('is never sent after its delivery timeout', async (at) => {
     slow(at);
     const producer = createProducer(at.client, { deliveryTimeout: 500 });
     const error = await failure(producer.send('t', { value: 'late' }));
@@ -122,7 +122,7 @@ void describe('a record that is said not to be stored', () => {
     await producer.close();
   });
 
-  story('names the address that does not work, and who told it', async ({ cluster, client }) => {
+  story('names the unreachable advertised address', async ({ cluster, client }) => {
     await cluster.broker(2).stop();
     const producer = createProducer(client, { deliveryTimeout: 3_000 });
     const { message } = await failure(producer.send('t', { value: 'a' }));
@@ -130,12 +130,12 @@ void describe('a record that is said not to be stored', () => {
       message,
       /after 0 attempts; the last error was CONNECTION_FAILED: cannot connect to b2:9092/,
     );
-    assert.match(message, /The cluster tells its clients that this broker is at b2:9092/);
+    assert.match(message, /The broker advertises b2:9092/);
     assert.doesNotMatch(message, /may have stored/);
     await producer.close();
   });
 
-  story('never leaves later: closed', async (at) => {
+  story('is never sent after close()', async (at) => {
     slow(at);
     const producer = createProducer(at.client);
     const sent = failure(producer.send('t', { value: 'late' }));

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 
 import { orAborted } from './or-aborted.ts';
 
-test('what comes first counts, and the signal is left alone afterwards', async () => {
+test('settles with whichever comes first and removes its abort listener', async () => {
   const abort = new AbortController();
   assert.equal(await orAborted(Promise.resolve(7), abort.signal, 'send'), 7);
   await assert.rejects(orAborted(Promise.reject(new Error('lost')), abort.signal, 'send'), /lost/);

@@ -31,6 +31,6 @@ export function orAborted<T>(promise: Promise<T>, signal: AbortSignal | undefine
  */
 export function withObstacle(error: unknown, unreachable: KafkaError | undefined): unknown {
   if (unreachable === undefined || !(error instanceof KafkaError) || error.code !== 'ABORTED') return error;
-  const message = `${withoutHint(error)}; the last try failed with ${withoutHint(unreachable)}`;
+  const message = `${withoutHint(error)}; the last attempt failed with ${withoutHint(unreachable)}`;
   return clientError('ABORTED', message, { cause: error.cause, hint: unreachable.hint });
 }

@@ -111,9 +111,9 @@ export class PartitionQueue {
     return this.#producer !== undefined && this.#producer.producerId !== NO_PRODUCER_ID;
   }
 
-  get state(): 'going on' | 'unresolved' | 'restarting' {
+  get state(): 'normal' | 'unresolved' | 'restarting' {
     if (this.#restartAt !== NOWHERE) return 'restarting';
-    return this.#unresolvedAt === NOWHERE ? 'going on' : 'unresolved';
+    return this.#unresolvedAt === NOWHERE ? 'normal' : 'unresolved';
   }
 
   /**

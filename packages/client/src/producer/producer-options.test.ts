@@ -5,7 +5,7 @@ import { producerSettings, type ProducerOptions } from './producer-options.ts';
 
 const CLIENT = { requestTimeout: 30_000, retryBackoff: { initial: 100, max: 1000 } };
 
-test('the defaults are safe: all replicas, idempotent, five in flight, two minutes', () => {
+test('defaults to acks=all, idempotence, five in-flight requests and a two-minute delivery timeout', () => {
   const settings = producerSettings({}, CLIENT);
   assert.equal(settings.acks, -1);
   assert.equal(settings.idempotent, true);
@@ -15,12 +15,12 @@ test('the defaults are safe: all replicas, idempotent, five in flight, two minut
   assert.equal(settings.requestTimeout, 30_000);
 });
 
-test('acks below all switch idempotence off, unless it was asked for', () => {
+test('disables idempotence for acks other than all, and rejects an explicit conflict', () => {
   assert.equal(producerSettings({ acks: 1 }, CLIENT).idempotent, false);
   assert.throws(() => producerSettings({ acks: 1, idempotent: true }, CLIENT), { code: 'INVALID_ARGUMENT' });
 });
 
-test('what cannot be is refused by name', () => {
+test('rejects invalid options and names them', () => {
   const bad: [ProducerOptions, RegExp][] = [
     [{ acks: 2 as never }, /acks is 2/],
     [{ maxInFlight: 6 }, /maxInFlight is 6/],
@@ -39,12 +39,12 @@ test('what cannot be is refused by name', () => {
   }
 });
 
-test('a batch is never larger than a request or the memory', () => {
+test('caps batchSize at maxRequestSize and bufferMemory', () => {
   assert.equal(producerSettings({ batchSize: 10_000, maxRequestSize: 5000 }, CLIENT).batchSize, 5000);
   assert.equal(producerSettings({ batchSize: 10_000, bufferMemory: 3000 }, CLIENT).batchSize, 3000);
 });
 
-test('times that requests carry are whole and fit into them; what has no bound may be told so', () => {
+test('rounds requestTimeout to an int32, accepts Infinity and ignores unsupported levels', () => {
   assert.equal(producerSettings({ requestTimeout: 10_000 / 3 }, CLIENT).requestTimeout, 3_334);
   assert.equal(producerSettings({ requestTimeout: Infinity }, CLIENT).requestTimeout, 2 ** 31 - 1);
   assert.equal(producerSettings({ bufferMemory: Infinity, batchSize: 1_000 }, CLIENT).batchSize, 1_000);

@@ -127,15 +127,15 @@ export function producerSettings(
   const idempotent = options.idempotent ?? acks === -1;
   if (idempotent && acks !== -1)
     throw invalid(
-      "an idempotent producer needs acks: 'all'",
-      'Leave out `acks`, or say `idempotent: false`.',
+      'an idempotent producer requires acks: \'all\'',
+      'Remove `acks`, or set `idempotent: false`.',
     );
   const compression =
     typeof options.compression === 'object' && options.compression !== null
       ? options.compression
       : { codec: options.compression ?? 'none' };
   if (!CODECS.includes(compression.codec))
-    throw invalid(`there is no compression '${compression.codec}'`, `It is one of ${CODECS.join(', ')}.`);
+    throw invalid(`unknown compression codec '${compression.codec}'`, `Use one of ${CODECS.join(', ')}.`);
   const level = 'level' in compression ? levelOf(compression.codec, compression.level) : undefined;
   const settings: ProducerSettings = {
     acks,
@@ -166,8 +166,8 @@ export function producerSettings(
   };
   if (idempotent && settings.maxInFlight > MAX_IN_FLIGHT_IDEMPOTENT)
     throw invalid(
-      `maxInFlight is ${settings.maxInFlight}; an idempotent producer can have ${MAX_IN_FLIGHT_IDEMPOTENT} at most`,
-      'A broker remembers that many batches of a producer, no more.',
+      `maxInFlight is ${settings.maxInFlight}, but an idempotent producer allows at most ` + `${MAX_IN_FLIGHT_IDEMPOTENT}`,
+      'A broker can deduplicate only that many batches per producer.',
     );
   return {
     ...settings,
@@ -181,15 +181,15 @@ export function producerSettings(
 function acksOf(acks: ProducerOptions['acks']): -1 | 0 | 1 {
   if (acks === undefined || acks === 'all' || acks === -1) return -1;
   if (acks === 0 || acks === 1) return acks;
-  throw invalid(`acks is ${String(acks)}`, "It is 'all', 1 or 0.");
+  throw invalid(`acks is ${String(acks)}`, 'Use \'all\', 1 or 0.');
 }
 
 function partitionerOf(partitioner: Partitioner = 'default'): Partitioner {
   if (typeof partitioner === 'function') return partitioner;
   if (['default', 'sticky', 'round-robin'].includes(partitioner)) return partitioner;
   throw invalid(
-    `there is no partitioner '${partitioner}'`,
-    "It is 'default', 'sticky', 'round-robin' or a function.",
+    `unknown partitioner '${partitioner}'`,
+    'Use \'default\', \'sticky\', \'round-robin\' or a function.',
   );
 }
 
@@ -199,7 +199,7 @@ function levelOf(codec: string, level: number | undefined): number | undefined {
   if (Number.isInteger(level) && level >= least && level <= most) return level;
   throw invalid(
     `compression.level is ${String(level)}`,
-    `For ${codec} it is a whole number from ${least} to ${most}.`,
+    `For ${codec} it must be an integer from ${least} to ${most}.`,
   );
 }
 
@@ -207,13 +207,13 @@ function levelOf(codec: string, level: number | undefined): number | undefined {
 function whole(name: string, given: number | undefined, otherwise: number, least: number): number {
   const value = number(name, given, otherwise, least);
   if (value === Infinity || Number.isInteger(value)) return value;
-  throw invalid(`${name} is ${value}`, `It is a whole number, ${least} at least.`);
+  throw invalid(`${name} is ${value}`, `It must be an integer of at least ${least}.`);
 }
 
 function number(name: string, given: number | undefined, otherwise: number, least: number): number {
   const value = given ?? otherwise;
   if (typeof value !== 'number' || !(value >= least))
-    throw invalid(`${name} is ${String(value)}`, `It is a number, ${least} at least.`);
+    throw invalid(`${name} is ${String(value)}`, `It must be a number of at least ${least}.`);
   return value;
 }
 

@@ -23,11 +23,11 @@ function leaderAfter(...infos: readonly TopicInfo[]): number {
   return topic.queues[0]!.leader;
 }
 
-test('metadata of an older leader epoch changes nothing', () => {
+test('ignores metadata with an older leader epoch', () => {
   assert.equal(leaderAfter(known(1, 2, 7), known(1, 3, 6)), 2);
   assert.equal(leaderAfter(known(1, 2, 7), known(1, 3, 8)), 3);
 });
 
-test('a topic that was made anew begins with leader epochs from the start', () => {
+test('accepts lower leader epochs after the topic is recreated', () => {
   assert.equal(leaderAfter(known(1, 2, 7), known(2, 3, 0)), 3);
 });

@@ -91,7 +91,7 @@ export class ProducerTopic {
     if (Number.isInteger(chosen) && chosen >= 0 && chosen < partitions) return chosen;
     throw clientError('INVALID_ARGUMENT', `the partitioner returned ${String(chosen)}`, {
       topic,
-      hint: `A partition of this topic is a whole number from 0 to ${partitions - 1}.`,
+      hint: `It must return an integer from 0 to ${partitions - 1}.`,
     });
   }
 

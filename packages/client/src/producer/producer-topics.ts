@@ -30,7 +30,7 @@ export class ProducerTopics {
   readonly #topics = new Map<string, ProducerTopic>();
   readonly #unlisten: () => void;
   #touch: Timer | undefined;
-  #again: Timer | undefined;
+  #retryTimer: Timer | undefined;
   #closed = false;
 
   constructor(cluster: Cluster, events: TopicEvents) {
@@ -87,14 +87,14 @@ export class ProducerTopics {
     this.#closed = true;
     this.#unlisten();
     this.#touch?.cancel();
-    this.#again?.cancel();
+    this.#retryTimer?.cancel();
   }
 
   #againIfLeaderless(): void {
-    if (this.#closed || this.#again !== undefined || !this.#events.leaderless()) return;
-    this.#again = this.#cluster.clock.setTimer(this.#cluster.retryBackoff.max, () => {
-      this.#again = undefined;
-      if (this.#events.leaderless()) this.refresh('batches wait for a leader');
+    if (this.#closed || this.#retryTimer !== undefined || !this.#events.leaderless()) return;
+    this.#retryTimer = this.#cluster.clock.setTimer(this.#cluster.retryBackoff.max, () => {
+      this.#retryTimer = undefined;
+      if (this.#events.leaderless()) this.refresh('batches are waiting for a leader');
     });
   }
 

@@ -372,7 +372,7 @@ export class BatchingProducer implements Producer, RecordSink {
   async #refresh(topic: string): Promise<void> {
     const { clock, closed } = this.#cluster;
     const { maxBlock } = this.#settings;
-    await waitFor(this.#cluster.refreshMetadata(`a partition beyond the last of ${topic}`), {
+    await waitFor(this.#cluster.refreshMetadata(`a record names an unknown partition of ${topic}`), {
       clock,
       deadline: clock.monotonic() + maxBlock,
       late: () => notReached(maxBlock, this.#cluster.unreachable, topic),

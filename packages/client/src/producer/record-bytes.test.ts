@@ -8,7 +8,7 @@ import { headersOf, keyBytes, timestampOf, valueBytes } from './record-bytes.ts'
 
 const words = topic('words', { key: string(), value: string() });
 
-test('a topic by name takes bytes, strings and null; a missing key is null, a missing value a mistake', () => {
+test('a topic given by name accepts bytes, strings and null, and only the key may be missing', () => {
   assert.deepEqual(valueBytes('t', { value: 'ä' }), Buffer.from('ä'));
   const bytes = new Uint8Array([1]);
   assert.equal(valueBytes('t', { value: bytes }), bytes);
@@ -18,15 +18,15 @@ test('a topic by name takes bytes, strings and null; a missing key is null, a mi
   assert.throws(() => keyBytes('t', { key: 7, value: null }), { code: 'SERIALIZATION_FAILED' });
 });
 
-test('what a serde refuses is named by topic, part and reason', () => {
+test('a serde error names the topic, the part and the reason', () => {
   assert.throws(
     () => valueBytes(words, { key: 'k', value: 7 }),
     (error: KafkaError) =>
-      error.topic === 'words' && /value .* string: a string is wanted/.test(error.message),
+      error.topic === 'words' && /value as string: expected a string/.test(error.message),
   );
 });
 
-test('headers: objects, repeated names, pairs; strings become UTF-8', () => {
+test('accepts headers as objects or pairs, with repeated names and UTF-8 strings', () => {
   const pairs = (headers: Parameters<typeof headersOf>[1]) =>
     headersOf('t', headers)?.map(({ key, value }) => [
       key,
@@ -53,7 +53,7 @@ test('headers: objects, repeated names, pairs; strings become UTF-8', () => {
   assert.throws(() => headersOf('t', { a: 7 as never }), { code: 'INVALID_ARGUMENT' });
 });
 
-test('timestamps: now by default, ms or a Date; none that a batch cannot carry', () => {
+test('accepts timestamps as ms or a Date, defaults to now and rejects invalid ones', () => {
   assert.equal(timestampOf('t', undefined, 5), 5);
   assert.equal(timestampOf('t', 7, 5), 7);
   assert.equal(timestampOf('t', new Date(9), 5), 9);
@@ -61,7 +61,7 @@ test('timestamps: now by default, ms or a Date; none that a batch cannot carry',
     assert.throws(() => timestampOf('t', bad, 5), { code: 'INVALID_ARGUMENT' });
 });
 
-test('headers of a record that was read, and a Map, are sent on; what has no headers in it is refused, not left out', () => {
+test('accepts consumed headers and Maps, and rejects invalid header values', () => {
   const name = (headers: Parameters<typeof headersOf>[1]): string[] | undefined =>
     headersOf('t', headers)?.map(({ key, value }) => `${key}=${Buffer.from(value ?? []).toString()}`);
   assert.deepEqual(

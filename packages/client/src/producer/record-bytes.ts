@@ -49,9 +49,9 @@ export function headersOf(
 ): RecordHeader[] | undefined {
   if (headers === undefined) return undefined;
   if (typeof headers !== 'object' || headers === null)
-    throw clientError('INVALID_ARGUMENT', `the headers of a record are ${String(headers)}`, {
+    throw clientError('INVALID_ARGUMENT', `invalid record headers: ${String(headers)}`, {
       topic: nameOf(topic),
-      hint: 'They are an object, a Map, the headers of a record that was read, or pairs.',
+      hint: 'Pass an object, a Map, name/value pairs or the headers of a consumed record.',
     });
   const pairs: RecordHeader[] = [];
   if (isPairs(headers)) {
@@ -79,9 +79,9 @@ export function timestampOf(
   if (timestamp === undefined) return now;
   const ms = typeof timestamp === 'number' ? timestamp : timestamp.getTime();
   if (!Number.isSafeInteger(ms) || ms < 0 || ms > LATEST)
-    throw clientError('INVALID_ARGUMENT', `timestamp ${String(timestamp)} of a record`, {
+    throw clientError('INVALID_ARGUMENT', `invalid record timestamp ${String(timestamp)}`, {
       topic: nameOf(topic),
-      hint: 'It is a whole number of ms since 1970, or a valid Date.',
+      hint: 'Pass a valid Date or an integer number of milliseconds since the Unix epoch.',
     });
   return ms;
 }
@@ -94,7 +94,7 @@ export function timestampOf(
 export function partitionOf(topic: AnyTopic | string, partition: number | undefined): number {
   if (partition === undefined) return -1;
   if (Number.isInteger(partition) && partition >= 0) return partition;
-  throw clientError('INVALID_ARGUMENT', `partition ${String(partition)} of a record`, {
+  throw clientError('INVALID_ARGUMENT', `invalid record partition ${String(partition)}`, {
     topic: nameOf(topic),
   });
 }
@@ -106,7 +106,7 @@ function rawBytes(topic: string, what: 'key' | 'value', given: unknown): Uint8Ar
   if (given instanceof Uint8Array) return given;
   if (typeof given === 'string') return Buffer.from(given);
   if (given === null || (given === undefined && what === 'key')) return null;
-  const cause = new TypeError(`this is ${typeof given}: a topic given by name takes bytes, strings and null`);
+  const cause = new TypeError(`a topic given by name accepts only bytes, strings and null, got ${typeof given}`);
   throw refused(topic, what, 'bytes', cause);
 }
 
@@ -115,9 +115,9 @@ function header(topic: AnyTopic | string, key: string, value: HeaderValue): Reco
     if (value === null || value instanceof Uint8Array) return { key, value };
     if (typeof value === 'string') return { key, value: Buffer.from(value) };
   }
-  throw clientError('INVALID_ARGUMENT', `header ${key} is ${typeof value}`, {
+  throw clientError('INVALID_ARGUMENT', `header ${key} has the invalid type ${typeof value}`, {
     topic: nameOf(topic),
-    hint: 'A header is a string, bytes or null, its name a string.',
+    hint: 'A header name must be a string. Its value must be a string, bytes or null.',
   });
 }
 
@@ -129,7 +129,7 @@ function refused(topic: string, what: 'key' | 'value', serde: string, cause: unk
   const reason = cause instanceof Error ? cause.message : String(cause);
   return clientError(
     'SERIALIZATION_FAILED',
-    `the ${what} of a record cannot be written as ${serde}: ${reason}`,
+    `cannot serialize the record's ${what} as ${serde}: ${reason}`,
     {
       topic,
       cause,

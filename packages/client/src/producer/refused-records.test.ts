@@ -5,7 +5,7 @@ import { inEachWorld } from '../testing/scripted-broker.ts';
 import { ScriptedCluster } from '../testing/scripted-cluster.ts';
 import { createProducer } from './producer.ts';
 
-void it('a send after the end says that the record was not sent, and what to do', () =>
+void it('send() during or after close() reports that the record was not sent', () =>
   inEachWorld(async (world) => {
     const cluster = new ScriptedCluster(world, { brokers: 1 });
     const [partition] = cluster.topic('t', [{ leader: 1, epoch: 0 }]);
@@ -15,7 +15,7 @@ void it('a send after the end says that the record was not sent, and what to do'
     const stored = producer.send('t', { value: 'in time' });
     const tooLate = {
       code: 'CLOSED',
-      message: /the record was not sent\. End what sends before you close/,
+      message: /the record was not sent because the producer is closed\. Stop sending before you close/,
     };
     const closing = producer.close();
     await assert.rejects(producer.send('t', { value: 'while it closes' }), tooLate);

@@ -5,11 +5,11 @@ import { clientError, KafkaError } from '../errors/kafka-error.ts';
 /** Creates the error for a missing topic or record, which only untyped callers can pass. */
 export function misused(topic: unknown, record: unknown): KafkaError {
   if (topic === undefined || topic === null)
-    return clientError('INVALID_ARGUMENT', `the topic to send to is ${String(topic)}`, {
-      hint: 'It is a name, or what `topic(...)` made.',
+    return clientError('INVALID_ARGUMENT', `the topic is ${String(topic)}`, {
+      hint: 'Pass a topic name or the result of `topic(...)`.',
     });
   return clientError('INVALID_ARGUMENT', `the record is ${record === null ? 'null' : typeof record}`, {
-    hint: 'It is an object such as `{ key, value }`.',
+    hint: 'Pass an object such as `{ key, value }`.',
   });
 }
 
@@ -19,7 +19,7 @@ export function noPartition(topic: string, partitions: number, partition: number
     errorCode: 3,
     topic,
     partition,
-    hint: 'Partitions are numbered from 0; `moldau topics add-partitions` makes more.',
+    hint: 'Partitions are numbered from 0. Add more with `moldau topics add-partitions`.',
   });
 }
 
@@ -28,11 +28,11 @@ export function topicError(topic: string, error: unknown): KafkaError {
     return clientError('INVALID_STATE', String(error), { topic, cause: error });
   if (error.code !== 'UNKNOWN_TOPIC_OR_PARTITION') return error;
   return new KafkaError(error.code, {
-    message: 'no broker knows the topic',
+    message: 'the topic does not exist',
     errorCode: 3,
     topic,
     cause: error,
-    hint: 'Create it first: the brokers do not make topics by themselves (auto.create.topics.enable is off), or may not make this one.',
+    hint: 'Create it first. Either auto.create.topics.enable is off, or the brokers may not auto-create this topic.',
   });
 }
 
@@ -42,8 +42,8 @@ export function closedError(why: string): KafkaError {
 
 /** Creates the error for a `send()` after `close()`. That record is certainly not stored. */
 export function sentTooLate(): KafkaError {
-  return clientError('CLOSED', 'the producer is closed: the record was not sent', {
+  return clientError('CLOSED', 'the record was not sent because the producer is closed', {
     fatal: true,
-    hint: 'End what sends before you close the producer or its client.',
+    hint: 'Stop sending before you close the producer or its client.',
   });
 }

@@ -13,7 +13,7 @@ function send(records: AsyncIterable<AnyRecord>, signal?: AbortSignal): Promise<
   return sendAll(takesAll, 't', records, new RecordGroup('t'), new SimulatedClock(), signal);
 }
 
-test('an iterable that never gives its next record does not keep a caller whose signal is aborted', async () => {
+test('stops on abort even if the iterable is blocked', async () => {
   const ended = new AbortController();
   async function* records(): AsyncGenerator<AnyRecord> {
     yield { value: 'a' };
@@ -23,7 +23,7 @@ test('an iterable that never gives its next record does not keep a caller whose 
   await assert.rejects(send(records(), ended.signal), { code: 'ABORTED', cause: new Error('enough') });
 });
 
-test('an iterable is told that nobody reads on, and is not when it has ended by itself', async () => {
+test('calls return() on an aborted iterable, but not on one that ended or threw', async () => {
   const ends: string[] = [];
   const records = (name: string, last: () => IteratorResult<AnyRecord>): AsyncIterable<AnyRecord> => {
     let given = 0;

@@ -38,8 +38,8 @@ export async function sendAll(
   signal: AbortSignal | undefined,
 ): Promise<void> {
   if (!isIterable(records))
-    throw clientError('INVALID_ARGUMENT', 'the records to send are no iterable', {
-      hint: 'Give an array, a generator or any other iterable of objects such as `{ key, value }`; one record goes with `send`.',
+    throw clientError('INVALID_ARGUMENT', 'the records argument is not iterable', {
+      hint: 'Pass an array, generator or other iterable of `{ key, value }` objects. Use `send()` for a ' + 'single record.',
     });
   try {
     if (Symbol.asyncIterator in records) {

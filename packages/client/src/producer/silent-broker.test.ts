@@ -7,8 +7,8 @@ import { inEachWorld } from '../testing/scripted-broker.ts';
 import { ScriptedCluster } from '../testing/scripted-cluster.ts';
 import { createProducer } from './producer.ts';
 
-void describe('a broker that falls silent', () => {
-  void it('is left after `requestTimeout`: what it was asked goes to the next leader, and what comes after it at once', () =>
+void describe('an unresponsive leader', () => {
+  void it('is abandoned after requestTimeout, and pending and new records go to the next leader', () =>
     inEachWorld(async (world) => {
       const cluster = new ScriptedCluster(world, { brokers: 3 });
       const [partition] = cluster.topic('t', [{ leader: 2, epoch: 3 }]);

@@ -46,38 +46,38 @@ async function outcome(call: Promise<unknown>): Promise<string> {
 }
 
 void describe('a producer', () => {
-  story('that is given no topic or no record says so', async ({ client }) => {
+  story('rejects a missing topic or record with a clear message', async ({ client }) => {
     const producer = createProducer(client);
     const nothing = undefined as unknown;
-    const told = async (call: Promise<unknown>): Promise<string> =>
+    const messageFrom = async (call: Promise<unknown>): Promise<string> =>
       call.then(
         () => 'done',
         (error: Error) => error.message,
       );
     assert.match(
-      await told(producer.send(nothing as string, { value: 'a' })),
-      /^INVALID_ARGUMENT: the topic to send to is undefined\./,
+      await messageFrom(producer.send(nothing as string, { value: 'a' })),
+      /^INVALID_ARGUMENT: the topic is undefined\./,
     );
     assert.match(
-      await told(producer.send('t', nothing as never)),
+      await messageFrom(producer.send('t', nothing as never)),
       /^INVALID_ARGUMENT: the record is undefined\./,
     );
     assert.match(
-      await told(producer.sendMany(nothing as string, [])),
-      /^INVALID_ARGUMENT: the topic to send to is undefined\./,
+      await messageFrom(producer.sendMany(nothing as string, [])),
+      /^INVALID_ARGUMENT: the topic is undefined\./,
     );
     assert.match(
-      await told(producer.sendMany('t', { value: 'a' } as never)),
-      /^INVALID_ARGUMENT: the records to send are no iterable\./,
+      await messageFrom(producer.sendMany('t', { value: 'a' } as never)),
+      /^INVALID_ARGUMENT: the records argument is not iterable\./,
     );
     assert.match(
-      await told(producer.sendMany('t', [null as never])),
+      await messageFrom(producer.sendMany('t', [null as never])),
       /^INVALID_ARGUMENT: the record is null\./,
     );
     await producer.close();
   });
 
-  story('whose login fails sends again once it succeeds', async ({ world, client }) => {
+  story('recovers after authentication starts to succeed', async ({ world, client }) => {
     let refuses = true;
     const request = client.request.bind(client) as (...args: unknown[]) => Promise<unknown>;
     const guarded: OpenCluster = Object.create(client, {
@@ -107,8 +107,7 @@ void describe('a producer', () => {
     await producer.close();
   });
 
-  story('without acknowledgements leaves a connection at whose end nobody reads', async (told) => {
-    const { world, cluster, client } = told;
+  story('with acks=0 replaces a connection that the broker stopped reading', async ({ world, cluster, client }) => {
     const producer = createProducer(client, { acks: 0, deliveryTimeout: 60_000 });
     await producer.send('t', { value: 'a' });
     const [broker] = cluster.brokers;
@@ -124,7 +123,7 @@ void describe('a producer', () => {
     await producer.close();
   });
 
-  story('counts every record of a batch that was refused for one of them', async ({ cluster, client }) => {
+  story('counts all records of a batch as failed when one is invalid', async ({ cluster, client }) => {
     cluster.broker(1).on(PRODUCE, ({ topicData }) =>
       newProduceResponse({
         responses: topicData.map(({ name, topicId }) =>
@@ -149,7 +148,7 @@ void describe('a producer', () => {
     await producer.close();
   });
 
-  story('that is flushed with an aborted signal does not wait', async ({ cluster, client }) => {
+  story('rejects flush() immediately if its signal is already aborted', async ({ cluster, client }) => {
     cluster.broker(1).on(PRODUCE, () => undefined);
     const producer = createProducer(client, { closeTimeout: 0 });
     const sent = outcome(producer.send('t', { value: 'a' }));

@@ -21,14 +21,14 @@ function world() {
   };
 }
 
-test('records of one turn share a reading', () => {
+test('shares one reading within a tick', () => {
   const { state, time } = world();
   for (let record = 0; record < 5; record++) assert.equal(time.now(), 1000);
   assert.equal(state.readings, 1);
   assert.equal(state.deferred.length, 1);
 });
 
-test('a new turn reads again', () => {
+test('reads the clock again in the next tick', () => {
   const { state, time, endTurn } = world();
   time.now();
   endTurn();
@@ -36,7 +36,7 @@ test('a new turn reads again', () => {
   assert.equal(time.now(), 60_000);
 });
 
-test('so does a turn that goes on and on', () => {
+test('reads the clock again every 16 records in a long tick', () => {
   const { state, time } = world();
   const times = Array.from({ length: 33 }, () => {
     state.now++;

@@ -15,7 +15,7 @@ function lineWithRoomFor(records: number) {
   const batch = new ProducerBatch('t', 0, new Uint8Array(100), 0, 1000);
   const topic = new ProducerTopic('t', new SeededRandom(1));
   world.line = new WaitingLine(clock, (_topic, record) => {
-    if (record.partition === 99) throw clientError('INVALID_ARGUMENT', 'refused by the partitioner');
+    if (record.partition === 99) throw clientError('INVALID_ARGUMENT', 'rejected by the partitioner');
     return world.room-- > 0 ? batch : void (world.room = 0);
   });
   const add = (name: string, partition = -1): void =>
@@ -31,7 +31,7 @@ function lineWithRoomFor(records: number) {
         partition,
       },
       deadline: clock.monotonic() + 100,
-      taken: () => world.told.push(`${name} taken`),
+      taken: () => world.told.push(`${name} appended`),
       refused: (error) => world.told.push(`${name} ${error.code}`),
       watchers: [],
       over: false,
@@ -39,7 +39,7 @@ function lineWithRoomFor(records: number) {
   return { ...world, world, add };
 }
 
-test('first come, first served, as memory comes', () => {
+test('appends records in FIFO order as memory becomes available', () => {
   const { world, line, add } = lineWithRoomFor(0);
   add('a');
   add('b');
@@ -48,11 +48,11 @@ test('first come, first served, as memory comes', () => {
   assert.deepEqual(world.told, []);
   world.room = 2;
   line.advance();
-  assert.deepEqual(world.told, ['a taken', 'b taken']);
+  assert.deepEqual(world.told, ['a appended', 'b appended']);
   assert.equal(line.length, 1);
 });
 
-test('whoever waits too long hears BUFFER_FULL, those behind wait on', () => {
+test('fails an overdue record with BUFFER_FULL while later ones keep waiting', () => {
   const { world, clock, line, add } = lineWithRoomFor(0);
   add('a');
   clock.advance(60);
@@ -62,13 +62,13 @@ test('whoever waits too long hears BUFFER_FULL, those behind wait on', () => {
   world.room = 1;
   line.advance();
   clock.advance(100);
-  assert.deepEqual(world.told, ['a BUFFER_FULL', 'b taken']);
+  assert.deepEqual(world.told, ['a BUFFER_FULL', 'b appended']);
 });
 
-test('a record that cannot be taken at all is refused, and holds nobody up', () => {
+test('rejects an invalid record without blocking the next', () => {
   const { world, line, add } = lineWithRoomFor(5);
   add('a', 99);
   add('b');
   line.advance();
-  assert.deepEqual(world.told, ['a INVALID_ARGUMENT', 'b taken']);
+  assert.deepEqual(world.told, ['a INVALID_ARGUMENT', 'b appended']);
 });

@@ -144,9 +144,9 @@ export function refuse(entry: Waiting, error: KafkaError): void {
 }
 
 function bufferFull(topic: string): KafkaError {
-  return clientError('BUFFER_FULL', 'no memory became free within maxBlock', {
+  return clientError('BUFFER_FULL', 'no buffer memory became available within maxBlock', {
     topic,
     retriable: true,
-    hint: 'Records are sent faster than the brokers take them: wait for `send`, use `sendMany`, or raise bufferMemory.',
+    hint: 'Records are produced faster than the brokers accept them. Await `send()`, use `sendMany()` or ' + 'raise bufferMemory.',
   });
 }

@@ -7,14 +7,14 @@ const FALSE = Uint8Array.of(0);
 const serde: Serde<boolean> = {
   name: 'boolean',
   serialize: (value) => {
-    if (typeof value !== 'boolean') throw new TypeError(`a boolean is wanted, this is ${typeof value}`);
+    if (typeof value !== 'boolean') throw new TypeError(`expected a boolean, got ${typeof value}`);
     return value ? TRUE : FALSE;
   },
   deserialize: (bytes) => {
     const present = presentBytes(bytes);
     const value = present[0];
     if (present.length !== 1 || (value !== 0 && value !== 1)) {
-      throw new TypeError('boolean is one byte, 0 or 1');
+      throw new TypeError('a boolean must be one byte, 0 or 1');
     }
     return value === 1;
   },

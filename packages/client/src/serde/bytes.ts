@@ -4,7 +4,7 @@ import { presentBytes } from './present-bytes.ts';
 const serde: Serde<Uint8Array> = {
   name: 'bytes',
   serialize: (value) => {
-    if (!(value instanceof Uint8Array)) throw new TypeError(`bytes are wanted, this is ${typeof value}`);
+    if (!(value instanceof Uint8Array)) throw new TypeError(`expected a Uint8Array, got ${typeof value}`);
     return value;
   },
   deserialize: (bytes) => presentBytes(bytes),

@@ -34,7 +34,7 @@ export function json(schema?: StandardSchema, options: JsonOptions = {}): Serde<
   if (schema === undefined) return plain;
   if (!isStandardSchema(schema)) {
     throw new TypeError(
-      'json() takes a Standard Schema v1 validator (an object with `~standard`), or nothing',
+      'json() accepts only a Standard Schema v1 validator (an object with `~standard`)',
     );
   }
   const checkSends = options.check !== 'read';
@@ -57,7 +57,7 @@ const plain: Serde<unknown> = {
 
 function stringify(value: unknown): string {
   const text: string | undefined = JSON.stringify(value);
-  if (text === undefined) throw new TypeError(`JSON has no ${typeof value}`);
+  if (text === undefined) throw new TypeError(`cannot represent ${typeof value} as JSON`);
   return text;
 }
 

@@ -22,7 +22,7 @@ function numberSerde<T extends number | bigint>(layout: NumberLayout<T>): Serde<
     name,
     serialize: (value) => {
       const refusal = layout.refusal(value);
-      if (refusal !== undefined) throw new TypeError(`${name} cannot carry ${String(value)}: ${refusal}`);
+      if (refusal !== undefined) throw new TypeError(`${name} cannot represent ${String(value)}: ${refusal}`);
       const bytes = new Uint8Array(size);
       layout.write(new DataView(bytes.buffer), value);
       return bytes;
@@ -30,7 +30,7 @@ function numberSerde<T extends number | bigint>(layout: NumberLayout<T>): Serde<
     deserialize: (bytes) => {
       const present = presentBytes(bytes);
       if (present.length !== size)
-        throw new TypeError(`${name} is ${size} bytes, the record has ${present.length}`);
+        throw new TypeError(`${name} requires ${size} bytes, got ${present.length}`);
       return layout.read(new DataView(present.buffer, present.byteOffset, size));
     },
   };
@@ -40,11 +40,11 @@ function integerWithin(low: number, high: number): (value: unknown) => string | 
   return (value) =>
     Number.isInteger(value) && (value as number) >= low && (value as number) <= high
       ? undefined
-      : `it takes integers from ${low} to ${high}`;
+      : `expected an integer from ${low} to ${high}`;
 }
 
 function notANumber(value: unknown): string | undefined {
-  return typeof value === 'number' ? undefined : `it takes numbers, this is ${typeof value}`;
+  return typeof value === 'number' ? undefined : `expected a number, got ${typeof value}`;
 }
 
 const shortSerde = numberSerde<number>({
@@ -71,7 +71,7 @@ const longSerde = numberSerde<number>({
   read: (view) => {
     const value = view.getBigInt64(0);
     if (value > BigInt(Number.MAX_SAFE_INTEGER) || value < BigInt(Number.MIN_SAFE_INTEGER)) {
-      throw new TypeError(`${value} is beyond what a number holds exactly: declare it as bigint()`);
+      throw new TypeError(`${value} is not a safe integer; declare it as bigint()`);
     }
     return Number(value);
   },
@@ -83,7 +83,7 @@ const bigintSerde = numberSerde<bigint>({
   refusal: (value) =>
     typeof value === 'bigint' && BigInt.asIntN(64, value) === value
       ? undefined
-      : 'it takes bigints from -2^63 to 2^63-1',
+      : 'expected a bigint from -2^63 to 2^63-1',
   write: (view, value) => view.setBigInt64(0, value),
   read: (view) => view.getBigInt64(0),
 });

@@ -6,7 +6,7 @@
 export function presentBytes(bytes: Uint8Array | null): Uint8Array {
   if (bytes === null) {
     throw new TypeError(
-      'the record has null here, which the topic does not expect: declare the topic with `tombstones: true`, or the key with nullable()',
+      'unexpected null; declare the topic with `tombstones: true`, or wrap the key serde in nullable()',
     );
   }
   return bytes;

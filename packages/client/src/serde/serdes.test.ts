@@ -16,7 +16,7 @@ const hex = (data: Uint8Array | null): string => Buffer.from(data ?? []).toStrin
 const unhex = (text: string): Uint8Array => Uint8Array.from(Buffer.from(text, 'hex'));
 
 /** The expected bytes were printed by the Java serializers of Kafka 4.3.1. */
-describe('bytes as Java writes them', () => {
+describe('compatibility with Java\'s serializers', () => {
   const golden: [Serde<never>, unknown, string][] = [
     [string() as Serde<never>, 'grün €𝄞', '6772c3bc6e20e282acf09d849e'],
     [string() as Serde<never>, '', ''],
@@ -45,7 +45,7 @@ describe('bytes as Java writes them', () => {
   }
 });
 
-describe('what goes in comes out', () => {
+describe('round trips', () => {
   const pairs: [Serde<never>, fc.Arbitrary<unknown>][] = [
     [string() as Serde<never>, fc.string({ unit: 'binary' })],
     [short() as Serde<never>, fc.integer({ min: -32_768, max: 32_767 })],
@@ -75,7 +75,7 @@ describe('what goes in comes out', () => {
     });
   }
 
-  test('any bytes are read or refused with a TypeError or SyntaxError, nothing else', () => {
+  test('arbitrary bytes throw only TypeError or SyntaxError', () => {
     const serdes: Serde<unknown>[] = [string(), int(), boolean(), uuid(), json()] as Serde<unknown>[];
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 40 }), fc.constantFrom(...serdes), (data, serde) => {
@@ -89,40 +89,40 @@ describe('what goes in comes out', () => {
   });
 });
 
-describe('what is refused, and how', () => {
+describe('invalid input', () => {
   const refused = (act: () => unknown, message: RegExp): void => assert.throws(act, { message });
 
-  test('numbers that do not fit, and other lengths', () => {
-    refused(() => int().serialize(2_147_483_648), /int cannot carry 2147483648.*-2147483648 to 2147483647/);
-    refused(() => int().serialize(1.5), /int cannot carry 1.5/);
-    refused(() => long().serialize(2 ** 53), /long cannot carry/);
+  test('rejects out-of-range numbers and wrong lengths', () => {
+    refused(() => int().serialize(2_147_483_648), /int cannot represent 2147483648.*-2147483648 to 2147483647/);
+    refused(() => int().serialize(1.5), /int cannot represent 1.5/);
+    refused(() => long().serialize(2 ** 53), /long cannot represent/);
     refused(() => long().deserialize(unhex('7fffffffffffffff')), /declare it as bigint\(\)/);
-    refused(() => bigint().serialize(2n ** 63n), /bigint cannot carry/);
-    refused(() => double().serialize('1' as never), /takes numbers, this is string/);
-    refused(() => int().deserialize(unhex('0001')), /int is 4 bytes, the record has 2/);
+    refused(() => bigint().serialize(2n ** 63n), /bigint cannot represent/);
+    refused(() => double().serialize('1' as never), /expected a number, got string/);
+    refused(() => int().deserialize(unhex('0001')), /int requires 4 bytes, got 2/);
     refused(() => boolean().deserialize(unhex('02')), /0 or 1/);
   });
 
-  test('null where the topic expects a value', () => {
+  test('rejects null for a non-nullable serde', () => {
     for (const serde of [string(), int(), boolean(), uuid(), json(), bytes()] as Serde<unknown>[]) {
       refused(() => serde.deserialize(null), /tombstones: true/);
     }
   });
 
-  test('text that UTF-8 cannot carry, and what is no text or UUID', () => {
+  test('rejects lone surrogates, non-strings and malformed UUIDs', () => {
     refused(() => string().serialize('a\uD800'), /surrogate/);
-    refused(() => string().serialize(1 as never), /a string is wanted, this is number/);
+    refused(() => string().serialize(1 as never), /expected a string, got number/);
     refused(() => uuid().serialize('1-1-1-1-1'), /not a UUID.*"1-1-1-1-1"/);
-    assert.equal(string().deserialize(unhex('61ff62')), 'a\uFFFDb', 'not UTF-8: as Java reads it');
+    assert.equal(string().deserialize(unhex('61ff62')), 'a\uFFFDb', 'invalid UTF-8 is decoded as in Java');
   });
 
-  test('what JSON has no text for', () => {
-    refused(() => json().serialize(undefined), /JSON has no undefined/);
+  test('rejects values that JSON cannot represent, and malformed JSON', () => {
+    refused(() => json().serialize(undefined), /cannot represent undefined as JSON/);
     refused(() => json().serialize(1n), /BigInt/);
     refused(() => json().deserialize(Buffer.from('{')), /JSON/);
   });
 
-  test('a custom serde that returns no bytes', () => {
+  test('rejects a custom serde that does not return bytes', () => {
     const broken = custom<string>({ name: 'broken', serialize: () => 'text' as never, deserialize: String });
     refused(() => broken.serialize('x'), /broken: serialize\(\) must return a Uint8Array/);
     refused(() => broken.deserialize(null), /tombstones/);
@@ -148,7 +148,7 @@ describe('json with a schema', () => {
     },
   };
 
-  test('reads what the schema makes of it, and writes what it can read', () => {
+  test('returns the schema\'s output and round-trips it', () => {
     const serde: Serde<{ total: number; at: Date }> = json(order);
     const value = { total: 3, at: new Date(0) };
     const written = serde.serialize(value);
@@ -156,16 +156,16 @@ describe('json with a schema', () => {
     assert.deepEqual(serde.deserialize(written), value);
   });
 
-  test('names every issue with its path, when reading and before sending', () => {
+  test('reports every issue with its path, both when reading and before sending', () => {
     const serde = json(order);
     const bad = { total: -1, at: 5 as never };
-    const message = 'the value does not fit the schema: total: must be 0 or more; at: must be a date';
+    const message = 'the value does not match the schema: total: must be 0 or more; at: must be a date';
     assert.throws(() => serde.serialize(bad), { name: 'TypeError', message });
     assert.throws(() => serde.deserialize(Buffer.from(JSON.stringify(bad))), { name: 'TypeError', message });
-    assert.ok(json(order, { check: 'read' }).serialize(bad), 'unchecked when sending, where asked for');
+    assert.ok(json(order, { check: 'read' }).serialize(bad), 'check: \'read\' skips validation when sending');
   });
 
-  test('refuses an asynchronous schema and what is none', () => {
+  test('rejects an asynchronous schema and an object that is not a Standard Schema', () => {
     const slow: StandardSchema<string> = {
       '~standard': { version: 1, vendor: 'slow', validate: () => Promise.reject(new Error('late')) },
     };

@@ -43,14 +43,14 @@ export function validated<Output>(schema: StandardSchema<unknown, Output>, value
   if (result instanceof Promise) {
     result.catch(() => {});
     throw new TypeError(
-      `the ${vendor} schema validates asynchronously, but records are read and written synchronously: take the asynchronous part out of the schema`,
+      `the ${vendor} schema validates asynchronously, but serdes are synchronous; remove the ` + 'asynchronous rules from the schema',
     );
   }
   if (result.issues === undefined) return result.value;
   const told = result.issues.slice(0, ISSUES_TOLD).map(describeIssue);
   const more = result.issues.length - told.length;
   throw new TypeError(
-    `the value does not fit the schema: ${told.join('; ')}${more > 0 ? `; and ${more} more` : ''}`,
+    `the value does not match the schema: ${told.join('; ')}${more > 0 ? `; and ${more} more` : ''}`,
   );
 }
 

@@ -8,10 +8,10 @@ import { presentBytes } from './present-bytes.ts';
 const serde: Serde<string> = {
   name: 'string',
   serialize: (value) => {
-    if (typeof value !== 'string') throw new TypeError(`a string is wanted, this is ${typeof value}`);
+    if (typeof value !== 'string') throw new TypeError(`expected a string, got ${typeof value}`);
     // A lone surrogate would silently be stored as U+FFFD.
     if (!value.isWellFormed())
-      throw new TypeError('the text has half a surrogate pair, which UTF-8 cannot carry');
+      throw new TypeError('the string has a lone surrogate, which UTF-8 cannot encode');
     return Buffer.from(value, 'utf8');
   },
   deserialize: (bytes) => {

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { ACKNOWLEDGE, Acknowledgements, type Acknowledgement } from './acknowledgements.ts';
 
-test('offsets that follow each other share a batch; one type stands for all that are alike', () => {
+test('merges consecutive offsets into one batch and collapses equal types', () => {
   const all = new Acknowledgements();
   for (const offset of [6, 5, 9]) all.add(offset, 'accept');
   all.add(7, 'gap');
@@ -16,7 +16,7 @@ test('offsets that follow each other share a batch; one type stands for all that
   ]);
 });
 
-test('the last word about an offset counts', () => {
+test('keeps the last acknowledgement of an offset', () => {
   const all = new Acknowledgements();
   all.add(1, 'renew');
   assert.equal(all.hasRenewals, true);
@@ -25,7 +25,7 @@ test('the last word about an offset counts', () => {
   assert.deepEqual(all.batches(), [{ firstOffset: 1, lastOffset: 1, acknowledgeTypes: [1] }]);
 });
 
-test('batches say exactly what was added', () => {
+test('encodes exactly the added acknowledgements', () => {
   const kinds = Object.keys(ACKNOWLEDGE) as Acknowledgement[];
   fc.assert(
     fc.property(fc.dictionary(fc.nat(40).map(String), fc.constantFrom(...kinds)), (said) => {

@@ -13,7 +13,7 @@ function batch(offsets: readonly number[]): Uint8Array {
   });
 }
 
-test('only acquired records, with their delivery counts; acquired offsets without a record are gaps', () => {
+test('returns only acquired records with their delivery counts, and reports the gaps', () => {
   const bytes = Buffer.concat([batch([10, 11, 13]), batch([20, 21])]);
   const gaps: number[] = [];
   const records = acquiredRecords(
@@ -40,7 +40,7 @@ test('only acquired records, with their delivery counts; acquired offsets withou
   assert.deepEqual(gaps, [12, 14, 19, 22, 23]);
 });
 
-test('every acquired offset is a record or a gap, once', () => {
+test('reports every acquired offset once, as a record or a gap', () => {
   const offsets = fc.uniqueArray(fc.nat(60), { minLength: 1 }).map((all) => all.toSorted((a, b) => a - b));
   fc.assert(
     fc.property(offsets, offsets, fc.nat(5), (present, acquired, split) => {
@@ -64,7 +64,7 @@ test('every acquired offset is a record or a gap, once', () => {
   );
 });
 
-test('damaged bytes are a PROTOCOL_ERROR', () => {
+test('throws PROTOCOL_ERROR for a corrupt batch', () => {
   const bytes = batch([1, 2]);
   bytes[bytes.length - 1]! ^= 1;
   assert.throws(
@@ -73,13 +73,13 @@ test('damaged bytes are a PROTOCOL_ERROR', () => {
   );
 });
 
-test('a broker that says that everything was acquired keeps the process busy no longer than a sane one', () => {
+test('rejects a huge acquired range without iterating over it', () => {
   const acquired = [
     { firstOffset: 5, lastOffset: 1, deliveryCount: 1 },
     { firstOffset: 0, lastOffset: Number.MAX_SAFE_INTEGER - 1, deliveryCount: 1 },
   ];
   assert.throws(
-    () => acquiredRecords(batch([10]), acquired, () => assert.fail('a gap')),
+    () => acquiredRecords(batch([10]), acquired, () => assert.fail('no gap is expected')),
     (error) => error instanceof KafkaError && error.code === 'PROTOCOL_ERROR',
   );
 });

@@ -46,7 +46,7 @@ export function acquiredRecords(
     0,
   );
   if (count > MOST_ACQUIRED)
-    throw clientError('PROTOCOL_ERROR', `the broker says that ${count} records were acquired at once`);
+    throw clientError('PROTOCOL_ERROR', `the broker reported an implausible ${count} acquired records`);
   const records: AcquiredBytes[] = [];
   let range = 0;
   /** The next acquired offset to account for. */
@@ -66,7 +66,7 @@ export function acquiredRecords(
   const { end } = wholeBatches(bytes);
   for (let at = 0; at + RECORD_BATCH_OVERHEAD <= end; at += batchSizeInBytes(bytes, at)) {
     const failure = checkBatch(bytes, at, end, 'log');
-    if (failure !== undefined) throw clientError('PROTOCOL_ERROR', `a fetched batch is damaged: ${failure}`);
+    if (failure !== undefined) throw clientError('PROTOCOL_ERROR', `a fetched batch is corrupt: ${failure}`);
     if (batchIsControl(bytes, at)) continue;
     const cursor = openBatch(bytes, at);
     const leaderEpoch = batchLeaderEpoch(bytes, at);

@@ -47,14 +47,14 @@ export class AssignedTopics {
   }
 
   async #look(partitions: readonly SharePartition[]): Promise<void> {
-    const look = ++this.#looks;
+    const lookupId = ++this.#looks;
     this.#timer?.cancel();
     let complete = false;
     try {
       // A new assignment often means that a topic was created or deleted, so the cache may be stale.
-      if (look > 1) await this.#cluster.refreshMetadata('a share group assigned anew');
+      if (lookupId > 1) await this.#cluster.refreshMetadata('the share group assignment changed');
       const known = await this.#cluster.topics(this.#topics, { allowMissing: true });
-      if (look !== this.#looks) return;
+      if (lookupId !== this.#looks) return;
       const names = new Map([...known.values()].map(({ id, name }) => [uuidToString(id), name]));
       const named = partitions.flatMap((partition) => {
         const topic = names.get(uuidToString(partition.topicId));
@@ -65,11 +65,11 @@ export class AssignedTopics {
       complete = missing === undefined && named.length === partitions.length;
       this.#events.named(named);
     } catch (error) {
-      if (look !== this.#looks) return;
+      if (lookupId !== this.#looks) return;
       this.trouble = asKafkaError(error);
       if (!this.trouble.retriable) return this.#events.failed(this.trouble);
     }
-    if (!complete && look === this.#looks)
+    if (!complete && lookupId === this.#looks)
       this.#timer = this.#cluster.clock.setTimer(LOOK_AGAIN, () => void this.#look(partitions));
   }
 }

@@ -69,7 +69,7 @@ export class ShareBroker {
   #busy = false;
   #acknowledging = false;
 
-  // oxlint-disable-next-line eslint/max-params -- put together in one place
+  // oxlint-disable-next-line eslint/max-params -- constructed in one place
   constructor(
     id: number,
     cluster: Cluster,

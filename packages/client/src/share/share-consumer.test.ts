@@ -223,19 +223,19 @@ async function work(
 
 const failed = (results: readonly AcknowledgeResult[]): number =>
   results.filter(({ error }) => error !== undefined).reduce((sum, { offsets }) => sum + offsets.length, 0);
-const told = (results: readonly AcknowledgeResult[]): number =>
+const resultCount = (results: readonly AcknowledgeResult[]): number =>
   results.reduce((sum, { offsets }) => sum + offsets.length, 0);
 
 void describe('a share consumer', () => {
-  story('hands out every record once, and all are accepted', async (at) => {
+  story('delivers every record once and accepts them all', async (at) => {
     at.partition.write('a', 'b', 'c');
     const { seen, results } = await work(at, 3);
     assert.deepEqual(seen, ['a', 'b', 'c']);
-    assert.deepEqual([told(results), failed(results)], [3, 0]);
+    assert.deepEqual([resultCount(results), failed(results)], [3, 0]);
     assert.deepEqual(at.shared.accepted, [0, 1, 2]);
   });
 
-  story('tells whoever listens what was fetched, and how long each record was worked on', async (at) => {
+  story('publishes fetch and process events on the diagnostics channels', async (at) => {
     at.partition.write('a', 'b');
     const heard: string[] = [];
     const fetched = (message: unknown): void => {
@@ -258,26 +258,26 @@ void describe('a share consumer', () => {
   });
 
   for (const lost of ['lose', 'lose-after'] as const) {
-    story(`tells of an acknowledgement whose answer is lost that it failed (${lost})`, async (at) => {
+    story(`reports an acknowledgement as failed if its response is lost (${lost})`, async (at) => {
       at.partition.write('a', 'b');
       let losses = 1;
       at.shared.trouble = (acknowledges) => (acknowledges && losses-- > 0 ? lost : undefined);
       const { seen, results } = await work(at, 2);
-      assert.equal(told(results), seen.length, 'each one has one result');
+      assert.equal(resultCount(results), seen.length, 'each acknowledgement has one result');
       assert.ok(failed(results) > 0);
       assert.equal(at.shared.epochs.filter((epoch) => epoch === 0).length <= 2, true);
     });
   }
 
-  story('takes what an answer does not mention for not acknowledged', async (at) => {
+  story('reports an acknowledgement as failed if the response omits it', async (at) => {
     at.partition.write('a');
     at.shared.trouble = (acknowledges) => (acknowledges ? 'silent' : undefined);
     const { results } = await work(at, 1);
-    assert.deepEqual([told(results), failed(results)], [1, 1]);
+    assert.deepEqual([resultCount(results), failed(results)], [1, 1]);
     assert.deepEqual(at.shared.accepted, []);
   });
 
-  story('begins another session when the leader has forgotten its own', async (at) => {
+  story('opens a new session after SHARE_SESSION_NOT_FOUND', async (at) => {
     at.partition.write('a');
     let forgets = 1;
     at.shared.trouble = () =>
@@ -287,11 +287,11 @@ void describe('a share consumer', () => {
     at.partition.write('b');
     const { seen, results } = await reading;
     assert.deepEqual([...new Set(seen)], ['a', 'b']);
-    assert.equal(told(results), seen.length);
+    assert.equal(resultCount(results), seen.length);
     assert.ok(at.shared.epochs.filter((epoch) => epoch === 0).length >= 2);
   });
 
-  story('goes where the leader goes', async (at) => {
+  story('follows a leader change', async (at) => {
     at.partition.write('a');
     const reading = work(at, 2);
     await at.world.sleep(1_000);
@@ -303,7 +303,7 @@ void describe('a share consumer', () => {
     assert.ok(at.shared.accepted.includes(1));
   });
 
-  story('closes in time when nobody answers', async (at) => {
+  story('closes within the timeout when brokers are unresponsive', async (at) => {
     at.partition.write('a');
     const consumer = createShareConsumer(at.client, { group: 's', topics: ['t'], acknowledge: 'explicit' });
     const { value: record } = await consumer[Symbol.asyncIterator]().next();
@@ -314,7 +314,7 @@ void describe('a share consumer', () => {
     assert.ok(at.client.clock.monotonic() - begun < 8_100);
   });
 
-  story('hands out nothing whose lock has run out', async (at) => {
+  story('does not deliver records whose lock has expired', async (at) => {
     at.shared.lock = 1_000;
     at.partition.write('a', 'b', 'c');
     const consumer = createShareConsumer(at.client, { group: 's', topics: ['t'], acknowledge: 'explicit' });
@@ -324,13 +324,13 @@ void describe('a share consumer', () => {
     let more = false;
     const next = records.next().then(({ done }) => (more = done !== true));
     await at.world.sleep(100);
-    assert.equal(more, false, 'b and c are others’ by now');
+    assert.equal(more, false, 'the locks of b and c have expired');
     await consumer.close();
     await next;
   });
 });
 
-void it('where brokers have the requests, and share groups switched off, a share consumer says what it takes', () =>
+void it('a share consumer names the required feature if share groups are disabled', () =>
   inEachWorld(async (world) => {
     const cluster = new ScriptedCluster(world);
     cluster
@@ -346,8 +346,8 @@ void it('where brokers have the requests, and share groups switched off, a share
     await client.close();
   }));
 
-void describe('over a long run, a share consumer', () => {
-  story('that is full looks for locks that run out with one timer, whatever else happens', async (at) => {
+void describe('a long-running share consumer', () => {
+  story('uses a single timer to check for expired locks while it is full', async (at) => {
     at.partition.write('a', 'b');
     const consumer = createShareConsumer(at.client, {
       group: 's',
@@ -369,7 +369,7 @@ void describe('over a long run, a share consumer', () => {
     await consumer.close();
   });
 
-  story('that is closed leaves no timer and no listener behind', async (at) => {
+  story('leaks no timer or listener after close', async (at) => {
     const controller = new AbortController();
     const listeners = (): number =>
       getEventListeners(at.client.closed, 'abort').length +

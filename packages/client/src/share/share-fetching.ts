@@ -77,7 +77,7 @@ export class ShareFetching {
   readonly #unlisten: () => void;
   readonly #lane: TakenLane;
 
-  // oxlint-disable-next-line eslint/max-params -- put together in one place
+  // oxlint-disable-next-line eslint/max-params -- constructed in one place
   constructor(
     cluster: Cluster,
     settings: ShareSettings,

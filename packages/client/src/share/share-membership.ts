@@ -33,7 +33,7 @@ const STALLED_FROM = 3;
 /** A short timeout, because the session expires anyway. */
 const LEAVE_TIMEOUT = 2_000;
 const api = { request: shareGroupHeartbeatRequest, response: shareGroupHeartbeatResponse };
-const NEEDS = 'Share groups take Kafka 4.1 or later with the feature share.version at 1.';
+const NEEDS = 'Share groups require Kafka 4.1 or later with the feature share.version=1.';
 
 export class ShareMembership {
   /** The broker requires Kafka's base64 UUID format. */
@@ -160,7 +160,7 @@ export class ShareMembership {
 
   /** Brokers have the API since Kafka 4.1, but share groups must be enabled as a cluster feature. */
   #switchedOff(cause: KafkaError): KafkaError {
-    return clientError('UNSUPPORTED_BY_BROKER', 'the brokers have share groups switched off', {
+    return clientError('UNSUPPORTED_BY_BROKER', 'share groups are disabled on the brokers', {
       group: this.#group,
       cause,
       hint: NEEDS,
@@ -184,7 +184,7 @@ function refusal(error: unknown): KafkaError {
   if (!(error instanceof KafkaError))
     return clientError('PROTOCOL_ERROR', String(error), { cause: error, fatal: true });
   if (error.code !== 'UNSUPPORTED_BY_BROKER') return error;
-  return clientError('UNSUPPORTED_BY_BROKER', 'the broker has no share groups', {
+  return clientError('UNSUPPORTED_BY_BROKER', 'the broker does not support share groups', {
     cause: error,
     broker: error.broker,
     hint: NEEDS,

@@ -70,12 +70,12 @@ export interface ShareSettings {
  */
 export function shareSettings(options: ShareConsumerOptions): ShareSettings {
   if (typeof options.group !== 'string' || options.group === '')
-    throw clientError('INVALID_ARGUMENT', '`group` names the share group');
+    throw clientError('INVALID_ARGUMENT', '`group` must be a non-empty string');
   if (!Array.isArray(options.topics) || options.topics.length === 0)
-    throw clientError('INVALID_ARGUMENT', '`topics` names at least one topic');
+    throw clientError('INVALID_ARGUMENT', '`topics` must contain at least one topic');
   const { acknowledge = 'implicit' } = options;
   if (acknowledge !== 'implicit' && acknowledge !== 'explicit')
-    throw clientError('INVALID_ARGUMENT', '`acknowledge` is implicit or explicit');
+    throw clientError('INVALID_ARGUMENT', '`acknowledge` must be implicit or explicit');
   return {
     group: options.group,
     acknowledge,
@@ -90,5 +90,5 @@ export function shareSettings(options: ShareConsumerOptions): ShareSettings {
 
 function atLeast(value: number, low: number, name: string): number {
   if (Number.isInteger(value) && value >= low && value <= 2_147_483_647) return value;
-  throw clientError('INVALID_ARGUMENT', `\`${name}\` is an integer from ${low} on, not ${value}`);
+  throw clientError('INVALID_ARGUMENT', `\`${name}\` must be an integer of at least ${low}, got ${value}`);
 }

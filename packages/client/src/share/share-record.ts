@@ -116,7 +116,7 @@ export class AcquiredRecord implements ShareRecord {
 
   #refuseSettled(): void {
     if (!this.#settled) return;
-    throw clientError('INVALID_STATE', 'the record was accepted, released or rejected already', {
+    throw clientError('INVALID_STATE', 'the record was already accepted, released or rejected', {
       topic: this.topic,
       partition: this.partition,
       offset: this.offset,

@@ -12,7 +12,7 @@ function told({ epoch, added, forgotten }: ReturnType<ShareSession['fetch']>): s
   return `${epoch} +${numbers(added)} -${numbers(forgotten)}`;
 }
 
-test('a session names everything at first, then only what changes', () => {
+test('lists all partitions in the first request, then only changes', () => {
   const session = new ShareSession();
   assert.equal(session.isNew, true);
   assert.equal(told(session.fetch([p(0), p(1)])), '0 +0,1 -');
@@ -25,7 +25,7 @@ test('a session names everything at first, then only what changes', () => {
   assert.deepEqual([session.has(p(0)), session.has(p(2))], [false, true]);
 });
 
-test('an acknowledgement counts as a request of the session and changes nothing in it', () => {
+test('an acknowledgement advances the epoch without changing the partitions', () => {
   const session = new ShareSession();
   session.fetch([p(0)]);
   session.succeeded();
@@ -34,7 +34,7 @@ test('an acknowledgement counts as a request of the session and changes nothing 
   assert.equal(told(session.fetch([p(0)])), '2 + -');
 });
 
-test('after a failure the session begins anew', () => {
+test('starts a new session after a failure', () => {
   const session = new ShareSession();
   session.fetch([p(0)]);
   session.succeeded();
@@ -44,7 +44,7 @@ test('after a failure the session begins anew', () => {
   assert.equal(told(session.fetch([p(1)])), '0 +1 -');
 });
 
-test('a session ends with epoch -1', () => {
+test('closes with epoch -1', () => {
   const session = new ShareSession();
   session.fetch([p(0)]);
   session.succeeded();

@@ -89,9 +89,9 @@ function story(name: string, tell: (story: Story) => Promise<void>): void {
 const whyStalled = ({ status }: ShareConsumer): string =>
   status.state === 'stalled' ? status.why : status.state;
 
-void describe('the status of a share consumer', () => {
+void describe('share consumer status', () => {
   story(
-    'names a partition that is refused for a passing reason, which is asked for again after a while',
+    'reports a partition with a retriable error and retries with backoff',
     async (told) => {
       const { world, cluster, consumer } = told;
       await world.sleep(2_000);
@@ -108,14 +108,14 @@ void describe('the status of a share consumer', () => {
     },
   );
 
-  story('says that the topic is gone, and the consumer reads the one that takes its place', async (told) => {
+  story('reports a deleted topic and resumes when it is recreated', async (told) => {
     const { world, cluster, consumer } = told;
     await world.sleep(2_000);
     assert.deepEqual(consumer.assignment, [{ topic: 't', partition: 0 }]);
     cluster.topics.delete('t');
     await world.sleep(10_000);
     assert.deepEqual(consumer.assignment, []);
-    assert.match(whyStalled(consumer), /there is no such topic/);
+    assert.match(whyStalled(consumer), /the topic does not exist/);
     cluster.topic('other', [{ leader: 1, epoch: 1 }]);
     cluster.topic('t', [{ leader: 1, epoch: 1 }]);
     await world.sleep(10_000);
@@ -123,7 +123,7 @@ void describe('the status of a share consumer', () => {
     assert.equal(whyStalled(consumer), 'running');
   });
 
-  story('goes on with a topic that was made anew so fast that nobody saw it missing', async (told) => {
+  story('follows a topic that is recreated between two heartbeats', async (told) => {
     const { world, cluster, consumer } = told;
     await world.sleep(2_000);
     cluster.topics.delete('t');
@@ -133,13 +133,13 @@ void describe('the status of a share consumer', () => {
     assert.deepEqual(consumer.assignment, [{ topic: 't', partition: 0 }]);
   });
 
-  story('names the group that refuses its heartbeats', async (told) => {
+  story('reports failing heartbeats', async (told) => {
     told.heartbeatError = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS;
     await told.world.sleep(10_000);
     assert.match(whyStalled(told.consumer), /COORDINATOR_LOAD_IN_PROGRESS.*group g/);
   });
 
-  story('is that of the error when the topic may not be read', async (told) => {
+  story('is failed after TOPIC_AUTHORIZATION_FAILED', async (told) => {
     told.errorCode = ErrorCode.TOPIC_AUTHORIZATION_FAILED;
     await told.world.sleep(2_000);
     assert.equal(told.consumer.status.state, 'failed');

@@ -69,7 +69,7 @@ export class ExactlyOnceBench {
       skip: (error: KafkaError) => this.undecodable.get(error),
       rewind: (partition: OwnedPartition, offset: number) =>
         this.said.push(`rewind ${partition.partition} ${offset}`),
-      done: () => assert.fail('positions are committed by transactions alone'),
+      done: () => assert.fail('offsets must be committed only by transactions'),
       takeOverCommits: async () => {
         this.ownCommits = false;
         return () => (this.ownCommits = true);

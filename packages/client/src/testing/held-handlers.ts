@@ -34,7 +34,7 @@ export class Handlers {
       handler: ({ value }, context) => {
         const name = text(value);
         this.called.push(name);
-        assert.ok(!this.inWork.has(name), `${name} runs beside itself`);
+        assert.ok(!this.inWork.has(name), `${name} is running twice concurrently`);
         return new Promise<void>((end, fail) => this.inWork.set(name, { end, fail, context }));
       },
     });
@@ -48,7 +48,7 @@ export class Handlers {
   async end(...names: readonly string[]): Promise<void> {
     for (const name of names) {
       const work = this.inWork.get(name);
-      assert.ok(work !== undefined, `${name} is not in work, but ${[...this.inWork.keys()].join()}`);
+      assert.ok(work !== undefined, `${name} is not running; running: ${[...this.inWork.keys()].join()}`);
       this.inWork.delete(name);
       work.end();
       await this.#world.sleep(50);

@@ -48,7 +48,7 @@ export type Reply<Response> = (response: Response, version?: number) => void;
 
 interface Script {
   readonly api: Api<unknown, unknown>;
-  readonly answer: (
+  readonly handler: (
     message: unknown,
     version: number,
     reply: Reply<unknown>,
@@ -108,14 +108,13 @@ export class ScriptedBroker {
   /** Sets the handler for an API. */
   on<Request, Response>(
     api: Api<Request, Response>,
-    answer: (
-      message: Request,
+    handler: ( message: Request,
       version: number,
       reply: Reply<Response>,
       connection: Connection,
     ) => Response | undefined,
   ): this {
-    this.#scripts.set(api.request.apiKey, { api, answer } as unknown as Script);
+    this.#scripts.set(api.request.apiKey, { api, handler } as unknown as Script);
     return this;
   }
 
@@ -172,17 +171,16 @@ export class ScriptedBroker {
     const header = requestHeader.decode(reader, requestHeaderVersion(key, asked));
     const message = request.decode(reader, asked);
     this.seen.push({ api: request.name.replace(/Request$/, ''), version: asked, connection, message });
-    const reply: Reply<unknown> = (answer, version = asked) => {
+    const reply: Reply<unknown> = (body, version = asked) => {
       const writer = new Writer();
       writer.int32(0, 'length');
       writer.int32(header.correlationId, 'correlationId');
       if (key !== ApiKey.ApiVersions && responseHeaderVersion(key, version) >= 1)
         writer.unknownTags(undefined);
-      response.encode(writer, answer, version);
+      response.encode(writer, body, version);
       writer.patchInt32(0, writer.length - 4);
       connection.write([writer.toBytes()]);
     };
-    const answer = script.answer(message, asked, reply, connection);
-    if (answer !== undefined) reply(answer);
+    const result = script.handler(message, asked, reply, connection); if (result !== undefined) reply(result);
   }
 }

@@ -36,7 +36,7 @@ const record = (value: unknown, more: Partial<SinkRecord> = {}): SinkRecord => (
 const byTime = (pattern: string, config: object = {}): Promise<ArchivePlan> =>
   plan({ ...S3, 'partitioner.class': `${P}TimeBasedPartitioner`, 'path.format': pattern, ...config });
 
-void test("Confluent's class names bring their defaults", async () => {
+void test('Confluent\'s class names select Confluent\'s defaults', async () => {
   const each = record({ n: 1 }, { valueSchema: { type: 'struct', fields: [{ field: 'n', type: 'int8' }] } });
   const described = async (config: object): Promise<string> => {
     const { partitioner, fileName, formatOf, nulls, rotation } = await plan(config);
@@ -58,7 +58,7 @@ void test("Confluent's class names bring their defaults", async () => {
   );
 });
 
-void test('the field partitioner makes one safe directory level of each field', async () => {
+void test('the field partitioner creates one escaped directory level per field', async () => {
   const { partitioner } = await plan({
     ...S3,
     'partitioner.class': 'field',

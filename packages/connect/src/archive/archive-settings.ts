@@ -44,7 +44,7 @@ export const ARCHIVE_SETTINGS = {
     default: 'snappy',
     others: { uncompressed: 'none' },
   }),
-  'json.decimal.format': choice('how JSON files hold decimals', ['NUMERIC', 'BASE64'], {
+  'json.decimal.format': choice('how decimals are encoded in JSON files', ['NUMERIC', 'BASE64'], {
     default: 'NUMERIC',
   }),
   'format.bytearray.extension': anyText('the extension of bytes files', { default: '.bin' }),
@@ -57,7 +57,7 @@ export const ARCHIVE_SETTINGS = {
     { default: 'NONE' },
   ),
   'behavior.on.null.values': choice(
-    'write a null value (a record error in formats with columns), ignore it, or treat it as a record error',
+    'how to handle a null value: write it (a record error in formats with columns), ignore it, or ' + 'treat it as a record error',
     ['write', 'ignore', 'fail'],
     { default: 'write' },
   ),
@@ -111,7 +111,7 @@ export const ARCHIVE_SETTINGS = {
   }),
   'timestamp.extractor': optional(
     choice(
-      'the source of the time. Default: RecordField if timestamp.field is set, else Record',
+      'the source of the timestamp. Default: RecordField if timestamp.field is set, else Record',
       EXTRACTORS,
       {
         others: Object.fromEntries(
@@ -129,7 +129,7 @@ export const ARCHIVE_SETTINGS = {
     max: 20,
   }),
   'file.conventions': choice(
-    'whose file names, JSON encoding of times, and meaning of rotate.interval.ms to use',
+    'the conventions for file names, the JSON encoding of times, and the meaning of rotate.interval.ms',
     ['moldau', 'confluent-s3', 'confluent-hdfs'],
     { default: 'moldau' },
   ),
@@ -200,7 +200,7 @@ function archiveProblems(settings: ArchiveSettings, given: GivenSettings): reado
   const { columns, 'format.class': format, 'partitioner.class': partitioner } = settings;
   if (hasColumns(format) && columns === undefined && isSchemalessJson(given))
     problems.push(
-      '"columns" is missing, and the values have no schema that would name them. For example: page, amount:long, at:timestamp.',
+      '"columns" is missing, and the values have no schema to derive columns from. For example: ' + 'page, amount:long, at:timestamp.',
     );
   if (columns !== undefined && (format === 'text' || format === 'bytes'))
     problems.push(`"columns" cannot be used with the format ${format}.`);
@@ -209,15 +209,15 @@ function archiveProblems(settings: ArchiveSettings, given: GivenSettings): reado
     given['value.converter'] !== undefined &&
     !/(?:^bytes|\.ByteArrayConverter)$/.test(settingText(given['value.converter']) ?? '')
   )
-    problems.push('the format bytes needs "value.converter": bytes (the ByteArrayConverter).');
+    problems.push('The bytes format requires value.converter=bytes (the ByteArrayConverter).');
   const table = parseColumns(columns ?? []);
   if (typeof table === 'string') problems.push(`"columns": ${table}.`);
   if (partitioner === 'field' && settings['partition.field.name'] === undefined)
-    problems.push('"partition.field.name" is missing: "partitioner.class" is field.');
+    problems.push('"partition.field.name" is missing. The field partitioner requires it.');
   const pattern = patternProblem(settings['path.format'] ?? HOURLY, settings.locale);
   if (partitioner === 'time' && pattern !== undefined) problems.push(`"path.format": ${pattern}.`);
   if (!isTimeZone(settings.timezone))
-    problems.push(`"timezone" is "${settings.timezone}"; it has to be a name such as Asia/Seoul, or UTC.`);
+    problems.push(`"timezone" is "${settings.timezone}". It must be a name such as Asia/Seoul, or UTC.`);
   for (const name of ['file.delim', 'format.bytearray.extension'] as const)
     if (/[/\\\p{Cc}]/u.test(settings[name]))
       problems.push(`"${name}" must not contain a slash or a control character.`);

@@ -50,7 +50,7 @@ function records(from: number, to: number): SinkRecord[] {
 }
 
 const never = (record: SinkRecord, why: unknown): never => {
-  throw new Error(`${record.offset} was refused`, { cause: why });
+  throw new Error(`offset ${record.offset} was rejected`, { cause: why });
 };
 
 /** Returns what a reader would find: the values in each file, by file name. */
@@ -74,7 +74,7 @@ const FIRST_TEN = {
   'odd/0000000001+0000000009.jsonl': [1, 3, 5, 7, 9],
 };
 
-void test('files end after so many records, after their time, and when asked', async () => {
+void test('publishes files when the record count or the age is reached, and on a forced flush', async () => {
   const disk = new SimulatedDisk();
   const writer = await worker(disk);
   await writer.take(records(0, 9), 9, never);
@@ -93,7 +93,7 @@ void test('files end after so many records, after their time, and when asked', a
   assert.deepEqual(Object.keys(await seen(disk)).length, 4);
 });
 
-void test('whatever call of the store fails, and whether it was done or not: each record is there once', async () => {
+void test('stores each record once when any store call fails, before or after taking effect', async () => {
   for (const done of [false, true])
     for (let failing = 0; ; failing++) {
       const disk = new SimulatedDisk();
@@ -105,9 +105,9 @@ void test('whatever call of the store fails, and whether it was done or not: eac
           if (typeof value !== 'function') return value;
           return async (...all: never[]) => {
             const fails = calls++ === failing;
-            if (fails && !done) throw new Error('no answer');
+            if (fails && !done) throw new Error('no response');
             const result = await (value as (...all: never[]) => Promise<unknown>).apply(target, all);
-            if (fails) throw new Error('the answer was lost');
+            if (fails) throw new Error('the response was lost');
             return result;
           };
         },
@@ -121,7 +121,7 @@ void test('whatever call of the store fails, and whether it was done or not: eac
     }
 });
 
-void test('after a power cut at any moment nothing half is seen, and the next worker completes it', async () => {
+void test('never exposes a partial file after a power failure, and the next worker completes the commit', async () => {
   for (let steps = 0; ; steps++) {
     let disk = new SimulatedDisk();
     const writer = await worker(disk);
@@ -149,7 +149,7 @@ void test('after a power cut at any moment nothing half is seen, and the next wo
   }
 });
 
-void test('of two workers with the same partition one brings the records, and the other reads again', async () => {
+void test('when two workers write the same partition, one commits and the other rewinds', async () => {
   const disk = new SimulatedDisk();
   const [one, other] = [await worker(disk), await worker(disk)];
   await one.take(records(0, 10), 10, never);
@@ -160,7 +160,7 @@ void test('of two workers with the same partition one brings the records, and th
   assert.equal((await worker(disk)).position, 10);
 });
 
-void test('what a killed worker has left is removed by the next one, and nothing of those who live', async () => {
+void test('removes the staging directory of a killed worker, but not those of live workers', async () => {
   const killed = new SimulatedDisk();
   const dead = await worker(killed);
   await dead.take(records(0, 5), 5, never);
@@ -183,7 +183,7 @@ void test('what a killed worker has left is removed by the next one, and nothing
   assert.equal(await folders(), 0);
 });
 
-void test('reads again when somebody has removed a growing file', async () => {
+void test('rewinds when a staged file has been deleted', async () => {
   const disk = new SimulatedDisk();
   const writer = await worker(disk);
   await writer.take(records(0, 5), 5, never);
@@ -191,7 +191,7 @@ void test('reads again when somebody has removed a growing file', async () => {
   await assert.rejects(writer.take(records(5, 7), 7, never), ReadAgain);
 });
 
-void test('records with other columns go to a file of their own', async () => {
+void test('writes records with different columns to separate files', async () => {
   const disk = new SimulatedDisk();
   const formats = [jsonLines({ extension: '.jsonl' }), jsonLines({ extension: '.jsonl' })];
   const writer = await worker(disk, {
@@ -207,7 +207,7 @@ void test('records with other columns go to a file of their own', async () => {
   });
 });
 
-void test('a null value is a line, nothing, or refused', async () => {
+void test('writes, ignores or rejects a null value, as configured', async () => {
   for (const [nulls, lines, refused] of [
     ['write', 'null\n1\n', []],
     ['ignore', '1\n', []],
@@ -227,7 +227,7 @@ void test('a null value is a line, nothing, or refused', async () => {
   }
 });
 
-void test('a file has exactly flush.size records, whatever the batches are', async () => {
+void test('writes exactly flush.size records per file, regardless of batch sizes', async () => {
   const disk = new SimulatedDisk();
   const writer = await worker(disk);
   await writer.take(records(0, 7), 7, never);

@@ -100,7 +100,7 @@ class Scenario {
       } catch (error) {
         const ours = this.injected?.startsWith('encoder') === true;
         const expected =
-          ours || this.#fault === 'power' || /Retriable|Incomplete|ReadAgain/.test(String(error));
+          ours || this.#fault === 'power' || /Retriable|Incomplete|RewindError/.test(String(error));
         if (!expected) throw error;
         if (ours) assert.ok(!(error instanceof ReadAgain), 'a bug is not retried');
         // The task flushes every partition when it fails or loses its assignment.

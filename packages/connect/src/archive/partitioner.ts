@@ -75,7 +75,7 @@ export function patternProblem(pattern: string, locale: string): string | undefi
   const sample = normalize(new JavaDateFormat(javaPattern(pattern)).format(new Date(0)));
   const unsafe = sample === '' || /(?:^|\/)\.\.?(?:\/|$)|[\p{Cc}\p{Cs}\\]/u.test(sample);
   return unsafe
-    ? `it gives ${JSON.stringify(sample)}, which is not a directory below the topic's`
+    ? `it produces ${JSON.stringify(sample)}, which is not a directory below the topic's directory`
     : undefined;
 }
 

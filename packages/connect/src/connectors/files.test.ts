@@ -50,7 +50,7 @@ function read(folder: string): { readonly names: string[]; readonly numbers: num
   return { names, numbers };
 }
 
-void test('keeps each record once, in the order of the partition, in files named by offsets', async (t) => {
+void test('stores each record once, in partition order, in files named by offsets', async (t) => {
   await using broker = await startBroker({ topics: { clicks: 1 } });
   const folder = folderFor(t);
   await send(broker, 0, 25);
@@ -69,7 +69,7 @@ void test('keeps each record once, in the order of the partition, in files named
   ]);
 });
 
-void test('goes on behind what the archive has, though the group has forgotten its offsets', async (t) => {
+void test('resumes after the archive\'s last record even if the group has no committed offsets', async (t) => {
   await using broker = await startBroker({ topics: { clicks: 3 } });
   const folder = folderFor(t);
   await send(broker, 0, 100);
@@ -87,7 +87,7 @@ void test('goes on behind what the archive has, though the group has forgotten i
   );
 });
 
-void test('says so when the topic was deleted and recreated, rather than take new records for old ones', async (t) => {
+void test('fails if the topic was deleted and recreated, instead of skipping the new records', async (t) => {
   await using broker = await startBroker({ topics: { clicks: 1 } });
   const folder = folderFor(t);
   await send(broker, 0, 20);
@@ -100,12 +100,12 @@ void test('says so when the topic was deleted and recreated, rather than take ne
   await second.ended();
   assert.match(
     second.status[0]!.trouble!,
-    /has clicks-0 up to offset 20, but the topic ends at 5: it was deleted and recreated/,
+    /has clicks-0 up to offset 20, but the partition ends at offset 5. The topic was probably deleted and recreated/,
   );
   await second.close();
 });
 
-void test('a number that Parquet cannot hold costs one record, not the file', async (t) => {
+void test('a number that Parquet cannot hold rejects one record, not the whole file', async (t) => {
   await using broker = await startBroker({ topics: { clicks: 1 } });
   await using kafka = connect({ brokers: broker.brokers });
   const folder = folderFor(t);

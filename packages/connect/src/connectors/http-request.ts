@@ -80,7 +80,7 @@ export const PROXY_UNSUPPORTED = 'set NODE_USE_ENV_PROXY=1 and HTTPS_PROXY for t
 /** Creates the error for an endpoint that does not respond. */
 export function unreachable(target: HttpTarget, url: string, late: boolean, cause: unknown): Error {
   const { origin } = new URL(url);
-  const why = late ? `no answer within ${target.timeout} ms` : systemReason(cause);
+  const why = late ? `no response within ${target.timeout} ms` : systemReason(cause);
   return new RetriableError(`${target.called} at ${origin} ("${target.setting}") cannot be reached: ${why}`, {
     cause,
   });
@@ -90,7 +90,7 @@ export function unreachable(target: HttpTarget, url: string, late: boolean, caus
 export function refuseLogin(target: HttpTarget, response: Response, settings: string): void {
   if (response.status !== 401 && response.status !== 403) return;
   throw new ConnectorFailure(
-    `${target.called} refuses to let us in (${response.status}). Check ${settings}, and what that user may do.`,
+    `${target.called} denied access (status ${response.status}). Check ${settings}, and the user's ` + 'permissions.',
   );
 }
 

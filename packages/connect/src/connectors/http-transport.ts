@@ -15,7 +15,7 @@ import { choice, optional, readablePath, secret, type SettingsOf, text, whole } 
 import { messageOf } from '../sink/patience.ts';
 
 const storeType = optional(
-  choice('the format of the store. As in Java, the content decides', ['JKS', 'PKCS12', 'PEM']),
+  choice('the format of the store. As in Java, the actual format is detected from the content', ['JKS', 'PKCS12', 'PEM']),
 );
 
 const TLS_SETTINGS = {

@@ -10,7 +10,7 @@ import { text, writablePath } from '../settings/setting.ts';
 
 export const lines = defineSink({
   name: 'lines',
-  doc: 'each value as a line at the end of a file; after a crash some lines may be there twice, which `files` avoids',
+  doc: 'appends each value as a line to one file, at least once; use `files` to avoid duplicates after a crash',
   otherNames: ['org.apache.kafka.connect.file.FileStreamSinkConnector'],
   settings: { file: writablePath(text('the file, which is created if it is missing')) },
   open({ settings }) {

@@ -8,7 +8,7 @@ import { optional, type SettingsOf, whole } from '../settings/setting.ts';
 
 export const RETRY_SETTINGS = {
   'max.retries': optional(
-    whole('retries after a failure of the destination, before the task fails; unlimited by default'),
+    whole('maximum number of retries after a destination failure, before the task fails; unlimited by default'),
   ),
   'retry.backoff.ms': optional(
     whole('delay before the first retry, which doubles up to errors.retry.delay.max.ms; 100 by default'),

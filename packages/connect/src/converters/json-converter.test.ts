@@ -17,7 +17,7 @@ const read = (text: string, of = converter(false)): unknown =>
 const written = (data: Data, of = converter(false)): string =>
   Buffer.from(of.write(data, 't') as Uint8Array).toString();
 
-void test('no whole number becomes another one on its way', () => {
+void test('preserves large integers in a round trip', () => {
   const text = '{"id":9007199254740993,"small":-12,"list":[1234567890123456789]}';
   const value = read(text) as { id: unknown };
   assert.ok(value.id instanceof ExactNumber);
@@ -25,14 +25,14 @@ void test('no whole number becomes another one on its way', () => {
   assert.equal(written({ schema: undefined, value }), text);
 });
 
-void test("the envelope is Kafka Connect's default by its class name, and ours not", () => {
+void test('uses the envelope by default with the Java class name, but not with the name json', () => {
   const text = '{"schema":{"type":"string"},"payload":"x"}';
   assert.equal(read(text, converter(undefined, true)), 'x');
   assert.deepEqual(read(text, converter(undefined)), JSON.parse(text));
   assert.throws(() => read('"x"', converter(true)), /set "value.converter.schemas.enable" to false/);
 });
 
-void test('a schema says what numbers and texts mean, there and back', () => {
+void test('decodes and encodes logical types according to the envelope\'s schema', () => {
   const fields = [
     { field: 'at', type: 'int64', name: TIMESTAMP, version: 1 },
     { field: 'amount', type: 'bytes', name: DECIMAL, version: 1, parameters: { scale: '2' } },

@@ -175,8 +175,8 @@ export function dateFormatProblem(pattern: string): string | undefined {
     .match(/[A-Za-z]/g)
     ?.find((letter) => !(letter in LETTERS));
   if (unknown !== undefined)
-    return `"${unknown}" means nothing in it: there are ${Object.keys(LETTERS).join(', ')}`;
-  return pattern.split("'").length % 2 === 0 ? 'a quote in it has no end' : undefined;
+    return `"${unknown}" is not a pattern letter. Use ${Object.keys(LETTERS).join(', ')}`;
+  return pattern.split("'").length % 2 === 0 ? 'a quote is not closed' : undefined;
 }
 
 export class JavaDateFormat {

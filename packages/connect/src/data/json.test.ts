@@ -8,7 +8,7 @@ import { parseJson } from './json.ts';
 import { MAX_DEPTH, MAX_VALUES } from './limits.ts';
 import { stringifyJson } from './payload.ts';
 
-void test('keeps the text of every number, whatever strings surround it', () => {
+void test('keeps the text of every number, regardless of the strings around it', () => {
   fc.assert(
     fc.property(
       numberTextArbitrary,

@@ -25,7 +25,7 @@
 // an Avro or Protobuf type refers to itself.
 //
 // Invariants: a schema is a finite tree and is never modified. Records with equal schemas usually share one
-// schema object, so work that depends only on the schema can be cached with remembered().
+// schema object, so work that depends only on the schema can be cached with memoizeBySchema().
 
 export const SCHEMA_TYPES = [
   'int8',

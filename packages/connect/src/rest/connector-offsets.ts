@@ -136,7 +136,7 @@ export class ConnectorOffsets {
       if (!(error instanceof KafkaError) || !HAS_MEMBERS.has(error.code)) throw error;
       throw new RestError(
         500,
-        `Failed to ${what} consumer group offsets for connector ${name}: its tasks have not stopped yet. Try again in a moment.`,
+        `Failed to ${what} consumer group offsets for connector ${name}: its tasks have not stopped ` + 'yet. Retry in a moment.',
       );
     }
   }

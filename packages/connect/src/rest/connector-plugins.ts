@@ -93,10 +93,10 @@ export class ConnectorPlugins {
   /** Returns one message for each validation error. */
   async problems(name: string, config: GivenSettings): Promise<readonly string[]> {
     const problems = Object.entries(config).flatMap(([setting, value]) =>
-      value === null ? [`"${setting}" is null: leave it out, or give it a value.`] : [],
+      value === null ? [`"${setting}" is null. Omit it or give it a value.`] : [],
     );
     if (!/^\P{Cc}+$/u.test(name) || !name.isWellFormed())
-      problems.push('"name" is missing, or has control characters in it.');
+      problems.push('"name" is missing or contains control characters.');
     try {
       await this.#worker.plan(name, config);
     } catch (error) {

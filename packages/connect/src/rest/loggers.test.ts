@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Loggers, MOST_LOGGERS } from './loggers.ts';
 
-void test('remembers so many names, those that were set last, and always the one for all', () => {
+void test('evicts the least recently set logger at the limit, but never the root logger', () => {
   const loggers = new Loggers();
   for (let at = 0; at < MOST_LOGGERS; at++) {
     loggers.set(`connector-${at}`, 'WARN', at);

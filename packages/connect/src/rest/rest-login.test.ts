@@ -14,7 +14,7 @@ const as = (text: string): { headers: Record<string, string> } => ({
   headers: { authorization: `Basic ${Buffer.from(text).toString('base64')}` },
 });
 
-void test('answers who logs in alone, also when another worker is to decide', async () => {
+void test('requires authentication, including for requests that are forwarded to the leader', async () => {
   await using broker = await startBroker();
   const options = { kafka: { brokers: broker.brokers }, listen, login };
   await using one = await serveConnectors(options);
@@ -26,7 +26,7 @@ void test('answers who logs in alone, also when another worker is to decide', as
   }
 });
 
-void test('speaks HTTPS with its certificate', async () => {
+void test('serves HTTPS with the configured certificate', async () => {
   const authority = createAuthority({ name: 'shop', nowMs: Date.now(), days: 1 });
   const own = issue(authority, { name: 'worker', hosts: ['127.0.0.1'], nowMs: Date.now(), days: 1 });
   await using broker = await startBroker();

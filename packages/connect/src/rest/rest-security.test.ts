@@ -16,7 +16,7 @@ void describe('the REST API of a worker', () => {
   mkdirSync(data);
   mkdirSync(secrets);
   writeFileSync(join(secrets, 'token'), 'Hunter2,hunter3');
-  writeFileSync(plugin, "export default { kind: 'sink', name: 'mine', settings: {}, open() {} };");
+  writeFileSync(plugin, 'export default { kind: \'sink\', name: \'mine\', configDef: {}, open() {} };');
   symlinkSync(plugin, join(data, 'link'));
 
   const hook = defineSink({
@@ -77,7 +77,7 @@ void describe('the REST API of a worker', () => {
       ...config,
     });
 
-  void it('never returns a resolved placeholder, whole or in parts', async () => {
+  void it('never returns a resolved placeholder, in full or in part', async () => {
     for (const placeholder of ['${env:SHOP_SECRET}', `\${directory:${secrets}:token}`])
       for (const name of [
         'transforms',

@@ -145,7 +145,7 @@ async function bodyOf(request: IncomingMessage): Promise<string> {
   for await (const part of request as AsyncIterable<Buffer>) {
     bytes += part.length;
     if (bytes > MOST_BODY_BYTES)
-      throw new RestError(413, `A request's body has ${MOST_BODY_BYTES} bytes at most.`);
+      throw new RestError(413, `The request body exceeds the limit of ${MOST_BODY_BYTES} bytes.`);
     parts.push(part);
   }
   return Buffer.concat(parts).toString();
@@ -155,7 +155,7 @@ function parsed(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch (error) {
-    throw new RestError(400, `The body is no JSON: ${messageOf(error)}`);
+    throw new RestError(400, `The request body is not valid JSON: ${messageOf(error)}`);
   }
 }
 

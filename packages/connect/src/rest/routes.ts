@@ -282,9 +282,9 @@ const MOST_SETTINGS = 500;
  */
 function settingsIn(value: unknown): GivenSettings {
   if (!isObject(value))
-    throw new RestError(400, 'The settings have to be a JSON object of names and values.');
+    throw new RestError(400, 'The config must be a JSON object of names and values.');
   if (Object.keys(value).length > MOST_SETTINGS)
-    throw new RestError(400, `A connector has ${MOST_SETTINGS} settings at most.`);
+    throw new RestError(400, `A connector can have at most ${MOST_SETTINGS} configs.`);
   return value;
 }
 
@@ -309,6 +309,6 @@ function targetIn(state: unknown): TargetState | undefined {
     textOf(state).toUpperCase() as 'RUNNING'
   ];
   if (target === undefined)
-    throw new RestError(400, `"initial_state" is one of RUNNING, PAUSED, STOPPED, not ${textOf(state)}`);
+    throw new RestError(400, `"initial_state" must be one of RUNNING, PAUSED, STOPPED, but is ${textOf(state)}`);
   return target;
 }

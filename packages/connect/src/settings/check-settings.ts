@@ -53,10 +53,10 @@ export function checkSettings<S extends Settings>(
   for (const name of Object.keys(given)) {
     if (Object.hasOwn(settings, name) || Object.hasOwn(options.withoutEffect ?? {}, name)) continue;
     const meant = closestName(name, known);
-    const cure = meant === undefined ? `It has ${known.join(', ')}.` : `Is "${meant}" meant?`;
-    if (settingText(given[name] ?? '') === undefined) say(`"${name}" is no single value.`);
-    else if (options.passOver === undefined) say(`"${name}" is not a setting of it. ${cure}`);
-    else options.passOver(`"${name}" does nothing here.${meant === undefined ? '' : ` ${cure}`}`);
+    const cure = meant === undefined ? `Valid configs: ${known.join(', ')}.` : `Did you mean "${meant}"?`;
+    if (settingText(given[name] ?? '') === undefined) say(`"${name}" must be a single value or a list, not an object.`);
+    else if (options.passOver === undefined) say(`"${name}" is not a known config. ${cure}`);
+    else options.passOver(`"${name}" is unknown and has no effect.${meant === undefined ? '' : ` ${cure}`}`);
   }
   const values: Record<string, unknown> = {};
   for (const [name, setting] of Object.entries(settings)) {
@@ -65,7 +65,7 @@ export function checkSettings<S extends Settings>(
     const empty = value === '' && setting.parse('') === undefined;
     if (value === undefined || value === null || (empty && (setting.optional || isEmpty(setting.default)))) {
       if (setting.default === undefined && !setting.optional)
-        say(`"${name}" is missing: ${setting.doc}. It has to be ${setting.kind}.`);
+        say(`"${name}" is missing (${setting.doc}). It must be ${setting.kind}.`);
       values[name] = setting.default;
     } else values[name] = checked(name, setting, value, options.providers, say);
   }
@@ -81,7 +81,7 @@ function checked(
 ): unknown {
   const written = settingText(value);
   if (written === undefined) {
-    say(`"${name}" is no single value; it has to be ${setting.kind}.`);
+    say(`"${name}" is not a single value. It must be ${setting.kind}.`);
     return undefined;
   }
   let text: string;
@@ -94,8 +94,8 @@ function checked(
   const parsed = setting.parse(text);
   if (parsed === undefined) {
     const hidden = setting.secret || text !== written || HAS_LOGIN.test(text);
-    const what = hidden ? 'cannot be used' : `is ${JSON.stringify(text)}`;
-    say(`"${name}" ${what}; it has to be ${setting.kind}.`);
+    const what = hidden ? 'is invalid' : `is ${JSON.stringify(text)}`;
+    say(`"${name}" ${what}. It must be ${setting.kind}.`);
   }
   return parsed;
 }

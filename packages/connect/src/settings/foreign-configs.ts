@@ -11,7 +11,7 @@ export interface ForeignConfigs {
   readonly warnings: readonly string[];
 }
 
-const ONE_CLIENT = "a connector uses the worker's brokers and credentials. Run it on a worker that has these";
+const ONE_CLIENT = 'a connector uses the worker\'s brokers and credentials. Run it on a worker that is configured with them';
 
 /** Ignoring one of these would read another cluster, or read as another principal. */
 const CLIENT_OVERRIDES = Object.fromEntries(

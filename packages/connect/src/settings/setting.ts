@@ -60,19 +60,19 @@ function setting<T>(
 
 /** Defines a config that is a non-empty string. */
 export function text(doc: string, given: Given<string> = {}): Setting<string> {
-  return setting('STRING', 'a text that is not empty', doc, given, (value) =>
+  return setting('STRING', 'a non-empty string', doc, given, (value) =>
     value === '' ? undefined : value,
   );
 }
 
 /** Defines a config that accepts any string, including the empty string. */
 export function anyText(doc: string, given: Given<string> = {}): Setting<string> {
-  return setting('STRING', 'a text', doc, given, (value) => value);
+  return setting('STRING', 'a string', doc, given, (value) => value);
 }
 
 /** Defines a config that is a comma-separated list of non-empty strings. */
 export function list(doc: string, given: Given<readonly string[]> = {}): Setting<readonly string[]> {
-  return setting('LIST', 'one or more values, divided by commas', doc, given, (value) => {
+  return setting('LIST', 'one or more values, separated by commas', doc, given, (value) => {
     const parts = value.split(',').map((part) => part.trim());
     return parts.includes('') ? undefined : parts;
   });
@@ -84,7 +84,7 @@ export function list(doc: string, given: Given<readonly string[]> = {}): Setting
 export function whole(doc: string, given: Range = {}): Setting<number> {
   const { min = 0, max = Number.MAX_SAFE_INTEGER } = given;
   const range = max === Number.MAX_SAFE_INTEGER ? `of ${min} or more` : `from ${min} to ${max}`;
-  return setting('LONG', `a whole number ${range}`, doc, given, (value) => {
+  return setting('LONG', `an integer ${range}`, doc, given, (value) => {
     const number = /^-?\d+$/.test(value.trim()) ? Number(value) : Number.NaN;
     return number >= min && number <= max ? number : undefined;
   });
@@ -127,7 +127,7 @@ export function url(doc: string, given: Given<string> = {}): Setting<string> {
 export function urls(doc: string, given: Given<readonly string[]> = {}): Setting<readonly string[]> {
   return setting(
     'LIST',
-    'one or more URLs such as http://host:port, divided by commas',
+    'one or more URLs such as http://host:port, separated by commas',
     doc,
     given,
     (value) => {

@@ -85,7 +85,7 @@ export class DeadLetters {
     const why = messageOf(first.why).slice(0, MAX_MESSAGE_LENGTH);
     if (!this.allowed)
       throw new ConnectorFailure(
-        `The record of ${location(first.record)} cannot be taken: ${sentence(why)} To skip such records, set "errors.tolerance": all, and "errors.deadletterqueue.topic.name" to keep them.`,
+        `The record of ${location(first.record)} was rejected: ${sentence(why)} To skip such records, ` + 'set errors.tolerance=all. To store them, also set "errors.deadletterqueue.topic.name".',
         { cause: first.why },
       );
     const topic = this.#options.settings['errors.deadletterqueue.topic.name'];
@@ -204,7 +204,7 @@ function headerSize([name, value]: Header): number {
 }
 
 function sendFailure(topic: string, { record, why }: Refused, error: unknown): Error {
-  const message = `The record of ${location(record)} cannot be kept in ${topic} ("errors.deadletterqueue.topic.name"): ${sentence(messageOf(error))} It was rejected because of this: ${sentence(messageOf(why).slice(0, MAX_MESSAGE_LENGTH))}`;
+  const message = `The record of ${location(record)} cannot be written to the dead-letter topic ${topic} ` + `("errors.deadletterqueue.topic.name"): ${sentence(messageOf(error))} The record was ` + `originally rejected with: ${sentence(messageOf(why).slice(0, MAX_MESSAGE_LENGTH))}`;
   // The producer has already waited for a missing topic to appear.
   const missing = error instanceof KafkaError && error.code === 'UNKNOWN_TOPIC_OR_PARTITION';
   return isRetriableKafkaError(error) && !missing

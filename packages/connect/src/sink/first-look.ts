@@ -13,6 +13,6 @@ export async function firstLook(
     await probe();
   } catch (error) {
     if (!(error instanceof RetriableError)) throw error;
-    log(`${sentence(messageOf(error))} It is waited for.`);
+    log(`${sentence(messageOf(error))} Waiting for it to become available.`);
   }
 }

@@ -43,7 +43,7 @@ export class Backoff {
     const { maxRetries = Infinity, initialBackoffMs = INITIAL_BACKOFF_MS } = this.#policy;
     if (this.#failures >= maxRetries)
       throw new ConnectorFailure(
-        `${sentence(messageOf(error))} It was retried ${maxRetries} times, which is the configured limit.`,
+        `${sentence(messageOf(error))} The configured limit of ${maxRetries} retries was reached.`,
         { cause: error },
       );
     const jitter = 0.8 + random.integer(401) / 1000;
@@ -51,7 +51,7 @@ export class Backoff {
     const ms = Math.max(this.#policy.initialBackoffMs ?? 0, Math.min(longest, doubled)) * jitter;
     if (lasts >= 0 && clock.monotonic() - this.#start + ms > lasts)
       throw new ConnectorFailure(
-        `${sentence(messageOf(error))} It was tried for ${lasts} ms (errors.retry.timeout).`,
+        `${sentence(messageOf(error))} Retrying timed out after ${lasts} ms (errors.retry.timeout).`,
         { cause: error },
       );
     failed(error, ms);

@@ -286,7 +286,7 @@ export class SinkTask {
     // New records would be skipped as duplicates.
     if (end !== undefined && end.offset < writer.position)
       throw new ConnectorFailure(
-        `The target has ${partition.topic}-${partition.partition} up to offset ${writer.position}, but the topic ends at ${end.offset}: it was deleted and recreated. Configure another destination.`,
+        `The destination has ${partition.topic}-${partition.partition} up to offset ${writer.position}, ` + `but the partition ends at offset ${end.offset}. The topic was probably deleted and recreated. ` + 'Configure another destination.',
       );
     return writer;
   }
@@ -310,11 +310,11 @@ export class SinkTask {
   }
 
   #warnRetry(error: unknown): void {
-    this.#warn(this.trouble === undefined, `${sentence(messageOf(error))} It is retried until it succeeds.`);
+    this.#warn(this.trouble === undefined, `${sentence(messageOf(error))} Retrying until it succeeds.`);
   }
 
   #recovered(): void {
-    if (this.trouble === undefined) this.#options.tell('info', 'the target works again');
+    if (this.trouble === undefined) this.#options.tell('info', 'the destination has recovered');
   }
 
   /** Logs a warning, rate-limited across retries and partitions. */
@@ -328,7 +328,7 @@ export class SinkTask {
   #checkConsumer(): void {
     const { status } = this.#consumer;
     const why = status.state === 'stalled' ? status.why : undefined;
-    if (why !== undefined) this.#warn(this.#stalled === undefined, `${sentence(why)} It is waited for.`);
+    if (why !== undefined) this.#warn(this.#stalled === undefined, `${sentence(why)} Waiting for it to become available.`);
     this.#stalled = why;
   }
 
@@ -361,7 +361,7 @@ export class SinkTask {
     await this.#commit(lanes, deadline).catch((error: unknown) =>
       this.#options.tell(
         'warn',
-        `offsets could not be committed, so that records will come again: ${messageOf(error)}`,
+        `offset commit failed, so records will be redelivered: ${messageOf(error)}`,
       ),
     );
     for (const lane of lanes) {

@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { KeptOffsets } from './source-offsets.ts';
 
-void test('keeps what each part of a source has reached, under the key that Kafka Connect has written', async () => {
+void test('stores the offset of each source partition under the key that Kafka Connect wrote', async () => {
   const kept = new KeptOffsets();
   kept.take('["log",{"server":"a","filename":"x"}]', { position: 1 });
   kept.take('["other",{"filename":"x"}]', { position: 2 });
   kept.take('no JSON', { position: 3 });
   const keys: string[] = [];
-  const offsets = kept.of('log', ([key, value]) => {
+  const offsets = kept.forConnector('log', ([key, value]) => {
     keys.push(key);
     return Promise.resolve(kept.take(key, value));
   });

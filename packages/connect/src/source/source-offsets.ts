@@ -9,16 +9,19 @@ import type { TopicEntry } from '../worker/compacted-topic.ts';
 /** A position within a source partition, for example `{ position: 1024 }`. */
 export type SourcePlace = Readonly<Record<string, unknown>>;
 
+/** Identifies what a source reads from, for example `{ filename: 'access.log' }`. */
+export type SourcePartition = Readonly<Record<string, unknown>>;
+
 /** The stored offsets of one source connector. */
 export interface SourceOffsets {
   /** Returns the last stored offset, or undefined if there is none. */
-  get(of: SourcePlace): SourcePlace | undefined;
+  get(of: SourcePartition): SourcePlace | undefined;
   /**
    * Stores an offset, or deletes it if `offset` is null. Resolves when the change is durable.
    *
    * @throws KafkaError if the offsets topic cannot be written
    */
-  set(of: SourcePlace, offset: SourcePlace | null): Promise<void>;
+  set(of: SourcePartition, offset: SourcePlace | null): Promise<void>;
 }
 
 /** An offset in the form of Kafka Connect's REST API. */
@@ -36,15 +39,15 @@ export class KeptOffsets {
   }
 
   all(connector: string): readonly KeptOffset[] {
-    return this.#of(connector).map(({ partition, offset }) => ({ partition, offset }));
+    return this.#entriesFor(connector).map(({ partition, offset }) => ({ partition, offset }));
   }
 
   /** Returns the record that stores an offset. A null offset gives a tombstone. */
-  entry(connector: string, of: SourcePlace, offset: unknown): TopicEntry {
+  entry(connector: string, of: SourcePartition, offset: unknown): TopicEntry {
     return [this.#find(connector, of)?.key ?? JSON.stringify([connector, of]), offset ?? null];
   }
 
-  of(connector: string, write: (entry: TopicEntry) => Promise<void>): SourceOffsets {
+  forConnector(connector: string, write: (entry: TopicEntry) => Promise<void>): SourceOffsets {
     return {
       get: (of) => {
         const offset = this.#find(connector, of)?.offset;
@@ -54,12 +57,12 @@ export class KeptOffsets {
     };
   }
 
-  #find(connector: string, of: SourcePlace): (KeptOffset & { readonly key: string }) | undefined {
+  #find(connector: string, of: SourcePartition): (KeptOffset & { readonly key: string }) | undefined {
     const wanted = sortedText(of);
-    return this.#of(connector).find(({ partition }) => sortedText(partition) === wanted);
+    return this.#entriesFor(connector).find(({ partition }) => sortedText(partition) === wanted);
   }
 
-  #of(connector: string): readonly (KeptOffset & { readonly key: string })[] {
+  #entriesFor(connector: string): readonly (KeptOffset & { readonly key: string })[] {
     return [...this.#values].flatMap(([key, offset]) => {
       const [name, partition] = partsOf(key);
       return name === connector ? [{ key, partition, offset }] : [];

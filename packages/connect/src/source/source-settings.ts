@@ -4,11 +4,11 @@ import { optional, text } from '../settings/setting.ts';
 import { TRANSFORM_SETTINGS } from '../transforms/plan-transforms.ts';
 
 export const SOURCE_SETTINGS = {
-  'connector.class': text('which connector it is, or the path of a module that has one'),
-  topic: optional(text('the topic to write to')),
+  'connector.class': text('the name of the connector, or the path of a plugin module'),
+  topic: optional(text('the topic to produce to')),
   'key.converter': optional(
-    text('how keys are written: a converter; without it text as UTF-8, other things as JSON'),
+    text('the converter for record keys. Default: strings as UTF-8, bytes unchanged, and other values as JSON'),
   ),
-  'value.converter': optional(text('how values are written, likewise')),
+  'value.converter': optional(text('the converter for record values. Default: as for keys')),
   ...TRANSFORM_SETTINGS,
 };

@@ -27,7 +27,7 @@ export interface OpenSink extends GatheringTarget {
 export async function openSink(settings: GivenSettings): Promise<OpenSink> {
   const given = { sink: { topics: 'clicks', ...settings } };
   const [planned] = await planConnectors(given, { folder: '.', access: trustedAccess({}) });
-  if (planned?.kind !== 'sink') throw new TypeError('it is no sink');
+  if (planned?.kind !== 'sink') throw new TypeError('The connector is not a sink.');
   const told: string[] = [];
   const { definition, settings: checked } = planned;
   const produced: OpenSink['produced'][number][] = [];

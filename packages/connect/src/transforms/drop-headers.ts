@@ -5,8 +5,8 @@ import { defineTransform } from './transform.ts';
 
 export const dropHeaders = defineTransform({
   name: 'DropHeaders',
-  doc: 'takes headers away',
-  settings: { headers: list('their names') },
+  doc: 'removes headers',
+  settings: { headers: list('the names of the headers to remove') },
   open({ headers }) {
     const names = new Set(headers);
     return (record) => ({ ...record, headers: record.headers.filter(([name]) => !names.has(name)) });

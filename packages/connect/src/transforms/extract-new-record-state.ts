@@ -29,7 +29,7 @@ const SETTINGS = {
     ),
   ),
   'delete.handling.mode': choice(
-    'if that is not set, what a delete event becomes: nothing (drop), a tombstone (none), or the last state with __deleted (rewrite)',
+    'if delete.tombstone.handling.mode is not set, what a delete event becomes: nothing (drop), a ' + 'tombstone (none), or the last state with __deleted (rewrite)',
     ['drop', 'none', 'rewrite'],
     { default: 'drop' },
   ),

@@ -4,7 +4,7 @@ import { defineTransform } from './transform.ts';
 
 export const filter = defineTransform({
   name: 'Filter',
-  doc: 'drops every record; its predicate says which',
+  doc: 'drops every record that matches its predicate',
   settings: {},
   open: () => () => undefined,
 });

@@ -6,7 +6,7 @@ import { definePartTransform } from './transform.ts';
 
 export const hoistField = definePartTransform({
   name: 'HoistField',
-  doc: 'makes it the only field of an object',
+  doc: 'wraps the key or value in a struct with one field',
   settings: { field: text("the field's name") },
   open({ field }) {
     const schemaOf = remembered((schema) => ({ type: 'struct' as const, fields: [{ ...schema, field }] }));

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { javaPattern, replaceFirst, wholeOf } from './java-pattern.ts';
 
-void test('takes what Java and JavaScript have in common, and refuses what would mean something else', () => {
+void test('accepts syntax common to Java and JavaScript, and rejects syntax whose meaning would differ', () => {
   for (const [pattern, text] of [
     ['(?i)CLICKS', 'clicks'],
     ['web\\-(\\w+)', 'web-clicks'],
@@ -14,6 +14,6 @@ void test('takes what Java and JavaScript have in common, and refuses what would
     assert.equal(javaPattern(pattern), undefined, pattern);
 });
 
-void test('a group that found nothing leaves nothing', () => {
+void test('replaces an unmatched group with the empty string', () => {
   assert.equal(replaceFirst('ab', javaPattern('a(x)?(b)')!, '[$1$2]'), '[b]');
 });

@@ -92,7 +92,7 @@ function answerTo({ settings, record }: Case): Answer {
 const WITHOUT_ORACLE = new Set(['ExtractNewDocumentState', 'TombstoneHandler', 'UnwrapFromEnvelope']);
 
 for (const { name } of TRANSFORMS.filter((each) => !WITHOUT_ORACLE.has(each.name)))
-  void test(`${name} does what Kafka's does`, () => {
+  void test(`${name} produces the same output as Kafka's`, () => {
     const cases = LINES.filter((line): line is Case => 'settings' in line).filter(
       ({ settings }) => settings['transforms.a.type']!.split('.').at(-1)!.split('$')[0] === name,
     );
@@ -115,7 +115,7 @@ for (const { name } of TRANSFORMS.filter((each) => !WITHOUT_ORACLE.has(each.name
     assert.equal(overflows, name === 'Cast' ? 12 : 0);
   });
 
-void test("every setting of Kafka's is there, with the same default", () => {
+void test('supports every config of Kafka\'s transforms, with the same default', () => {
   const all = new Map([...TRANSFORMS, ...PREDICATES].map((each) => [each.name, each.settings]));
   for (const { class: name, kafka } of LINES.filter((line): line is SettingsOfClass => 'class' in line)) {
     const settings = all.get(name.split('.').at(-1)!.split('$')[0]!);

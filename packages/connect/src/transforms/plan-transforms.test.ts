@@ -17,7 +17,7 @@ const ROUTER = {
   'transforms.a.replacement': 'y',
 };
 
-void test("takes Kafka Connect's class names, and the last word of them", () => {
+void test('accepts Kafka Connect\'s full and simple class names', () => {
   assert.deepEqual(problems(ROUTER), []);
   assert.deepEqual(
     problems({ ...ROUTER, 'transforms.a.type': 'org.apache.kafka.connect.transforms.RegexRouter' }),
@@ -25,27 +25,27 @@ void test("takes Kafka Connect's class names, and the last word of them", () => 
   );
 });
 
-void test('names the setting that is wrong, and what would be right', () => {
+void test('names the invalid config and suggests a fix', () => {
   const wrong: readonly (readonly [Readonly<Record<string, string>>, RegExp])[] = [
-    [{ transforms: 'a' }, /"transforms.a.type" is missing: it is one of Cast\$Value/],
+    [{ transforms: 'a' }, /"transforms.a.type" is missing. It must be one of Cast\$Value/],
     [
       { ...ROUTER, 'transforms.a.type': 'RegexRuter' },
-      /"transforms.a.type" is "RegexRuter".*Is "RegexRouter" meant/,
+      /"transforms.a.type" is "RegexRuter".*Did you mean "RegexRouter"/,
     ],
-    [{ transforms: 'a', 'transforms.a.type': 'Cast' }, /Is "Cast\$Value" meant/],
+    [{ transforms: 'a', 'transforms.a.type': 'Cast' }, /Did you mean "Cast\$Value"/],
     [
       { ...ROUTER, 'transforms.a.regx': 'x' },
-      /"transforms.a.regx" is not a setting of it. Is "transforms.a.regex" meant/,
+      /"transforms.a.regx" is not a known config. Did you mean "transforms.a.regex"/,
     ],
-    [{ ...ROUTER, 'transforms.a.regex': '(' }, /"transforms.a.regex" is no regular expression/],
+    [{ ...ROUTER, 'transforms.a.regex': '(' }, /"transforms.a.regex" is not a valid or supported regular expression/],
     [
       { ...ROUTER, 'transforms.a.predicate': 'p' },
-      /"transforms.a.predicate" is "p", which is none of "predicates"/,
+      /"transforms.a.predicate" is "p", which is not listed in "predicates"/,
     ],
     [{ ...ROUTER, 'transforms.a.negate': 'true' }, /"transforms.a.negate" needs "transforms.a.predicate"/],
     [
       { ...ROUTER, 'transforms.b.type': 'Filter' },
-      /"transforms.b.type" is of none of its "transforms": add b to them/,
+      /"transforms.b.type" refers to b, which is not listed in "transforms". Add it there/,
     ],
     [{ predicates: 'p', 'predicates.p.type': 'TopicNameMatches' }, /"predicates.p.pattern" is missing/],
   ];

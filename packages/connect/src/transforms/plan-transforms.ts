@@ -18,19 +18,19 @@ import type { Part, Transform } from './transform.ts';
 
 export const TRANSFORM_SETTINGS = {
   transforms: list(
-    'what is done to each record, in this order: names of your own, each with transforms.NAME.type',
+    'aliases of the transforms to apply to each record, in order; each needs transforms.NAME.type',
     { default: [] },
   ),
-  predicates: list('names of your own for conditions of transforms, each with predicates.NAME.type', {
+  predicates: list('aliases of the predicates that transforms can use; each needs predicates.NAME.type', {
     default: [],
   }),
 };
 
 /** The configs that every transform has. */
 export const OF_ALL_TRANSFORMS = {
-  type: text('which transform it is'),
-  predicate: optional(text('the name of a condition; without it the transform is for every record')),
-  negate: flag('whether it is for those for which the condition is false', { default: false }),
+  type: text('the name or Java class of the transform'),
+  predicate: optional(text('the alias of a predicate that selects the records to transform. Default: all records')),
+  negate: flag('whether to transform the records for which the predicate is false instead', { default: false }),
 };
 
 const CLASSES = /^org\.apache\.kafka\.connect\.transforms\.(?:predicates\.)?/;
@@ -58,8 +58,8 @@ export function planTransforms(
     const known = kind === 'transforms' ? transforms : kind === 'predicates' ? predicates : undefined;
     if (own === undefined || known?.includes(own) !== false) continue;
     if (options.passOver === undefined)
-      problems.push(`${options.of}: "${name}" is of none of its "${kind}": add ${own} to them.`);
-    else options.passOver(`"${name}" does nothing: ${own} is none of its "${kind}".`);
+      problems.push(`${options.of}: "${name}" refers to ${own}, which is not listed in "${kind}". Add it there.`);
+    else options.passOver(`"${name}" has no effect: ${own} is not listed in "${kind}".`);
   }
   if (steps.length === 0) return undefined;
   return (record) => {
@@ -124,7 +124,7 @@ function planStep(
   const { predicate, negate } = settings as SettingsOf<typeof OF_ALL_TRANSFORMS>;
   const condition = predicate === undefined ? undefined : conditions.get(predicate);
   if (predicate !== undefined && condition === undefined)
-    problems.push(`${options.of}: "${prefix}predicate" is "${predicate}", which is none of "predicates".`);
+    problems.push(`${options.of}: "${prefix}predicate" is "${predicate}", which is not listed in "predicates".`);
   if (predicate === undefined && negate)
     problems.push(`${options.of}: "${prefix}negate" needs "${prefix}predicate".`);
   if (problems.length > before) return (record) => record;
@@ -140,9 +140,7 @@ function typeOf(given: GivenSettings, prefix: string): string {
 }
 
 function unknown(setting: string, name: string, names: readonly string[], { of }: CheckOptions): string {
-  if (name === '') return `${of}: "${setting}" is missing: it is one of ${names.join(', ')}.`;
+  if (name === '') return `${of}: "${setting}" is missing. It must be one of ${names.join(', ')}.`;
   const meant = names.find((each) => each.startsWith(`${name}$`)) ?? closestName(name, names);
-  return `${of}: "${setting}" is "${name}", which is not known here. ${
-    meant === undefined ? `There are ${names.join(', ')}.` : `Is "${meant}" meant?`
-  }`;
+  return `${of}: "${setting}" is "${name}", which is not a known type. ` + `${meant === undefined ? `Use one of ${names.join(', ')}.` : `Did you mean "${meant}"?`}`;
 }

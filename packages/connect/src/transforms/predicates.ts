@@ -23,7 +23,7 @@ function definePredicate<const S extends Settings>(
 export const PREDICATES: readonly PredicateDefinition[] = [
   definePredicate({
     name: 'HasHeaderKey',
-    doc: 'records with a header',
+    doc: 'matches records that have a header with the given name',
     settings: { name: text("the header's name") },
     open:
       ({ name }) =>
@@ -32,7 +32,7 @@ export const PREDICATES: readonly PredicateDefinition[] = [
   }),
   definePredicate({
     name: 'RecordIsTombstone',
-    doc: 'records without a value',
+    doc: 'matches records whose value is null',
     settings: {},
     open:
       () =>
@@ -41,10 +41,10 @@ export const PREDICATES: readonly PredicateDefinition[] = [
   }),
   definePredicate({
     name: 'TopicNameMatches',
-    doc: 'records of some topics',
-    settings: { pattern: text('a pattern for the whole name') },
+    doc: 'matches records whose topic matches a pattern',
+    settings: { pattern: text('a regular expression that must match the entire topic name') },
     check: ({ pattern }) =>
-      javaPattern(pattern) === undefined ? ['"pattern" is no regular expression that is known here.'] : [],
+      javaPattern(pattern) === undefined ? ['"pattern" is not a valid or supported regular expression.'] : [],
     open({ pattern }) {
       const whole = wholeOf(javaPattern(pattern)!);
       return ({ topic }) => whole.test(topic);

@@ -6,13 +6,13 @@ import { defineTransform } from './transform.ts';
 
 export const regexRouter = defineTransform({
   name: 'RegexRouter',
-  doc: 'changes the topic where a pattern is the whole of it',
+  doc: 'rewrites the topic name if a regular expression matches all of it',
   settings: {
-    regex: text('the pattern'),
-    replacement: anyText('what stands in its place; $1 is its first group'),
+    regex: text('the regular expression'),
+    replacement: anyText('the new topic name; $1 refers to the first group'),
   },
   check: ({ regex }) =>
-    javaPattern(regex) === undefined ? ['"regex" is no regular expression that is known here.'] : [],
+    javaPattern(regex) === undefined ? ['"regex" is not a valid or supported regular expression.'] : [],
   open({ regex, replacement }) {
     const pattern = javaPattern(regex)!;
     const whole = wholeOf(pattern);

@@ -7,7 +7,7 @@ import { copyFields, definePartTransform, NULL_TO_DEFAULT } from './transform.ts
 
 export const setSchemaMetadata = definePartTransform({
   name: 'SetSchemaMetadata',
-  doc: 'gives the schema another name or version',
+  doc: 'sets the name or version of the schema',
   settings: {
     'schema.name': optional(text('the name')),
     'schema.version': optional(whole('the version')),

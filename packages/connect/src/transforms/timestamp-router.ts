@@ -7,12 +7,12 @@ import { defineTransform } from './transform.ts';
 
 export const timestampRouter = defineTransform({
   name: 'TimestampRouter',
-  doc: "puts the record's time into the topic",
+  doc: 'adds the record\'s timestamp to the topic name',
   settings: {
     'topic.format': text('the new topic, with ${topic} and ${timestamp}', {
       default: '${topic}-${timestamp}',
     }),
-    'timestamp.format': text('what the time looks like in it', { default: 'yyyyMMdd' }),
+    'timestamp.format': text('the SimpleDateFormat pattern of the timestamp', { default: 'yyyyMMdd' }),
   },
   check({ 'timestamp.format': format }) {
     const problem = dateFormatProblem(format);

@@ -125,7 +125,7 @@ export class CompactedTopic {
   }
 
   #noMore(): Error {
-    return new Error(`${this.topic} is not read any more`);
+    return new Error(`The worker has stopped reading ${this.topic}.`);
   }
 
   async #read(): Promise<void> {
@@ -188,7 +188,7 @@ async function prepare(
   const policy = settings.get('cleanup.policy')?.value;
   if (policy !== 'compact')
     throw new Error(
-      `The topic ${topic} has cleanup.policy=${policy}: connectors, offsets and states would be deleted with time. Set it to compact, or name another topic.`,
+      `The topic ${topic} has cleanup.policy=${policy}, so retention would delete connectors, ` + 'offsets and statuses. Set it to compact, or configure another topic.',
     );
   return (await admin.topics.describe(topic)).partitions.length;
 }

@@ -22,7 +22,7 @@ function taken(records: readonly TopicEntry[], old = false): [StoredConnectors, 
   return [connectors, restarts];
 }
 
-void test('a connector is there from its settings on until they are deleted, however it is named', () => {
+void test('a connector exists from its config record until its deletion, whatever its name', () => {
   const name = 'commit-connector-a b';
   const made = [targetRecord(name, 'STOPPED'), tasksRecord(name, [3, 0]), configRecord(name, FILE)];
   assert.deepEqual(taken(made.slice(0, 2))[0].all, []);
@@ -37,7 +37,7 @@ void test('a connector is there from its settings on until they are deleted, how
   assert.deepEqual(taken(again)[0].get(name), { name, config: FILE, target: 'STARTED', slots: [] });
 });
 
-void test("reads what Kafka Connect's workers have left", () => {
+void test('reads the records that Kafka Connect workers wrote', () => {
   const [connectors] = taken([
     ['session-key', { key: 'c2VjcmV0', algorithm: 'HmacSHA256', 'creation-timestamp': 1 }],
     ['connector-file', { properties: FILE }],
@@ -56,7 +56,7 @@ void test("reads what Kafka Connect's workers have left", () => {
   ]);
 });
 
-void test('a restart is for those who hear of it, not for who comes later', () => {
+void test('applies a restart request when it is new, but not on replay', () => {
   const request = { connector: 'a', includeTasks: true, onlyFailed: false, task: 2 };
   assert.deepEqual(taken([restartRecord(request)])[1], [request]);
   assert.deepEqual(taken([restartRecord(request)], true)[1], []);

@@ -19,7 +19,7 @@ function tasks(workers: readonly string[], loads: readonly SlotLoad[]): Record<s
 const slots = (...workers: readonly (string | undefined)[]): SlotLoad[] =>
   workers.map((worker, slot) => ({ slot, tasks: 1, worker }));
 
-void test('a worker that comes gets its part, and one that dies leaves it to all', () => {
+void test('balances tasks when a worker joins or leaves', () => {
   assert.deepEqual(tasks(['a'], slots('a', 'a', 'a', 'a')), { a: 4 });
   assert.deepEqual(tasks(['a', 'b'], slots('a', 'a', 'a', 'a')), { a: 2, b: 2 });
   assert.deepEqual(tasks(['a', 'b', 'c'], slots('a', 'a', 'b', 'b')), { a: 1, b: 2, c: 1 });
@@ -27,13 +27,13 @@ void test('a worker that comes gets its part, and one that dies leaves it to all
   assert.deepEqual(tasks(['a', 'b'], slots(undefined, undefined)), { a: 1, b: 1 });
 });
 
-void test('tasks stay where they run as long as that is fair', () => {
+void test('keeps tasks on their worker while the assignment is balanced', () => {
   const shares = shareSlots(['b', 'a'], 25, slots('a', 'b', 'b'));
   assert.ok(shares.get('a')!.includes(0));
   assert.ok(shares.get('b')!.includes(1) && shares.get('b')!.includes(2));
 });
 
-void test('a new task goes to the worker with the fewest, into a slot of its own', () => {
+void test('puts a new task in an empty slot of the least loaded worker', () => {
   const shares = new Map([
     ['a', [0, 1, 2]],
     ['b', [3, 4]],

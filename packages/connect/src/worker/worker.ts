@@ -176,7 +176,7 @@ export class ConnectWorker {
     ]);
     if (configs.partitions !== 1)
       throw new Error(
-        `The topic ${configs.topic} has ${configs.partitions} partitions and may have only one: workers have to read changes in one order. Name another.`,
+        `The topic ${configs.topic} has ${configs.partitions} partitions, but it must have exactly one ` + 'so that all workers read changes in the same order. Configure another topic.',
       );
     this.#topics = { configs, offsets, states };
   }
@@ -197,7 +197,7 @@ export class ConnectWorker {
         tell(
           '',
           'warn',
-          `two workers say that they are reached at the same address: one of them does nothing`,
+          'two workers advertise the same address, so one of them gets no tasks',
         ),
       failed: this.#end,
     });
@@ -283,7 +283,7 @@ export class ConnectWorker {
         this.options.tell(
           '',
           'warn',
-          `${topic.topic} cannot be written, which is tried again: ${messageOf(error)}`,
+          `write to ${topic.topic} failed, will retry: ${messageOf(error)}`,
         );
     } finally {
       this.#writing.delete(name);
@@ -307,7 +307,7 @@ export class ConnectWorker {
       offsets: async () => {
         // Read the offsets that the previous owner of the task stored.
         await this.#topics.offsets.caughtUp();
-        return this.offsets.of(connector, (record) => this.writeOffsets(record));
+        return this.offsets.forConnector(connector, (record) => this.writeOffsets(record));
       },
       tell: (level, message) => tell(connector, level, message),
       firstTask: task,

@@ -31,18 +31,18 @@ const content = fc.oneof(
   }),
 );
 
-test('ids are those of the attributes of a batch', () => {
+test('codec IDs match the batch attributes', () => {
   assert.deepEqual(CODEC_NAMES.map(codecId), [0, 1, 2, 3, 4]);
   assert.deepEqual([0, 1, 2, 3, 4, 5].map(codecName), [...CODEC_NAMES, undefined]);
   assert.throws(() => decompress(5, new Uint8Array(1)), withCode('UNSUPPORTED'));
 });
 
-test('a limit of nothing is a mistake of the caller', async () => {
+test('throws RangeError for an invalid size limit', async () => {
   assert.throws(() => decompress('gzip', compress('gzip', new Uint8Array(1)), 0), RangeError);
   await assert.rejects(decompressAsync('zstd', new Uint8Array(1), Number.NaN), RangeError);
 });
 
-test('none is no work', async () => {
+test('the none codec returns its input', async () => {
   const bytes = new Uint8Array(3);
   assert.equal(compress('none', bytes), bytes);
   assert.equal(decompress('none', bytes), bytes);
@@ -51,7 +51,7 @@ test('none is no work', async () => {
 });
 
 for (const codec of compressing) {
-  test(`${codec}: round trip, from within a buffer, the limit being exact`, () => {
+  test(`${codec}: round-trips a subarray and enforces the exact limit`, () => {
     fc.assert(
       fc.property(content, (bytes) => {
         const padded = new Uint8Array(bytes.length + 7);
@@ -64,7 +64,7 @@ for (const codec of compressing) {
     );
   });
 
-  test(`${codec}: the asynchronous versions give the same`, async () => {
+  test(`${codec}: the async functions give the same results`, async () => {
     const bytes = new TextEncoder().encode('Die Moldau fließt. '.repeat(10_000));
     const compressed = await compressAsync(codec, bytes);
     assert.deepEqual(new Uint8Array(decompress(codec, compressed)), bytes);
@@ -73,7 +73,7 @@ for (const codec of compressing) {
     await assert.rejects(decompressAsync(codec, compressed.subarray(0, -3)), withCode('CORRUPT'));
   });
 
-  test(`${codec}: in pieces it is the same, the limit being exact`, async () => {
+  test(`${codec}: chunked decompression gives the same bytes and enforces the exact limit`, async () => {
     // Larger than any block or chunk, with matches that cross chunk boundaries.
     const line = fc.sample(fc.uint8Array({ minLength: 50_000, maxLength: 50_000 }), {
       numRuns: 1,
@@ -87,7 +87,7 @@ for (const codec of compressing) {
     }
   });
 
-  test(`${codec}: in pieces, fuzz: what is refused whole is refused, and what is taken is the same`, () => {
+  test(`${codec}: chunked and one-shot decompression agree on mutated input`, () => {
     const mutations = fc.array(fc.tuple(fc.nat(), fc.nat(255)), { maxLength: 2 });
     return fc.assert(
       fc.asyncProperty(content, mutations, async (bytes, mutations) => {
@@ -106,7 +106,7 @@ for (const codec of compressing) {
     );
   });
 
-  test(`${codec}: a result keeps no more memory than it needs`, () => {
+  test(`${codec}: the result does not retain an oversized buffer`, () => {
     for (const size of [100, 5000, 100_000]) {
       const result = decompress(
         codec,
@@ -122,7 +122,7 @@ for (const codec of compressing) {
     }
   });
 
-  test(`${codec}: cut short, or with something behind it, it is corrupt`, () => {
+  test(`${codec}: reports truncated input and trailing bytes as corrupt`, () => {
     const compressed = compress(codec, new TextEncoder().encode('Die Moldau fließt. '.repeat(20)));
     for (let size = 0; size < compressed.length; size++) {
       // Xerial snappy cannot detect truncation at a block boundary. The record count check catches it.
@@ -135,7 +135,7 @@ for (const codec of compressing) {
     );
   });
 
-  test(`${codec}: fuzz: random and mutated bytes are content or CompressionError, never above the limit`, () => {
+  test(`${codec}: random or mutated input stays within the limit or throws CompressionError`, () => {
     const limit = 200_000;
     const check = (bytes: Uint8Array) => {
       try {
@@ -157,7 +157,7 @@ for (const codec of compressing) {
   });
 }
 
-test('levels are those of the codec', () => {
+test('applies the compression level', () => {
   const bytes = new TextEncoder().encode(
     Array.from({ length: 5000 }, (_, index) => `${index * index} `).join(''),
   );
@@ -172,7 +172,7 @@ test('levels are those of the codec', () => {
   }
 });
 
-test('bombs: a small input that would fill the memory is refused', () => {
+test('rejects a decompression bomb', () => {
   const zeros = new Uint8Array(8 * 1024 * 1024);
   for (const codec of compressing) {
     const bomb = compress(codec, zeros);
@@ -180,6 +180,6 @@ test('bombs: a small input that would fill the memory is refused', () => {
   }
 });
 
-test('a browser build without codecs says so where one is needed', () => {
+test('the browser build has no codecs', () => {
   assert.deepEqual(Object.keys(browserCodecs satisfies Partial<Record<CodecName, unknown>>), []);
 });

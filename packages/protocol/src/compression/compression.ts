@@ -18,12 +18,12 @@ function implementation(codec: Exclude<CodecName, 'none'>): Codec {
 }
 
 function checkLimit(maxSize: number): void {
-  if (!Number.isSafeInteger(maxSize) || maxSize < 1) throw new RangeError(`a size limit of ${maxSize} bytes`);
+  if (!Number.isSafeInteger(maxSize) || maxSize < 1) throw new RangeError(`maxSize must be a positive integer, but is ${maxSize}`);
 }
 
 function nameOf(codec: CodecName | number): CodecName {
   const name = typeof codec === 'number' ? codecName(codec) : codec;
-  if (name === undefined) throw new CompressionError('UNSUPPORTED', `there is no compression codec ${codec}`);
+  if (name === undefined) throw new CompressionError('UNSUPPORTED', `unknown compression codec ${codec}`);
   return name;
 }
 

@@ -42,7 +42,7 @@ test('xxh32: known values', () => {
   assert.equal(hash('Nobody inspects the spammish repetition'), 0xe2293b2f);
 });
 
-test('what the library writes is read, with and without checksums', () => {
+test('decodes frames from the native library, with and without checksums', () => {
   const part = fc.uint8Array({ minLength: 1, maxLength: 200 });
   const flags = { contentChecksum: fc.boolean(), blockChecksums: fc.boolean() };
   fc.assert(
@@ -61,7 +61,7 @@ test('what the library writes is read, with and without checksums', () => {
   );
 });
 
-test('literals, matches that overlap, stored blocks', () => {
+test('decodes literals, overlapping matches and stored blocks', () => {
   const overlapping = block(0x1f, a, 1, 0, 200, 0x10, 0x62);
   assert.equal(
     decoded(frame(0x60, 0x40, NO_SIZE, stored('xyz'), overlapping, END)),
@@ -71,21 +71,21 @@ test('literals, matches that overlap, stored blocks', () => {
   assert.equal(decoded(frame(0x60, 0x40, NO_SIZE, END)), '');
 });
 
-test('content size, and blocks that look back at those before', () => {
+test('checks the content size and decodes linked blocks', () => {
   const size = Buffer.concat([uint32(9), uint32(0)]);
   const linked = [stored('abcd'), block(0x00, 4, 0, 0x10, 0x65), END];
   assert.equal(decoded(frame(0x48, 0x40, size, ...linked)), 'abcdabcde');
   assert.throws(
     () => decoded(frame(0x68, 0x40, size, ...linked)),
     corrupt,
-    'not if they are said to be independent',
+    'independent blocks must not refer to earlier blocks',
   );
   assert.throws(() => decoded(frame(0x48, 0x40, Buffer.concat([uint32(10), uint32(0)]), ...linked)), corrupt);
   assert.throws(() => decoded(frame(0x48, 0x40, Buffer.concat([uint32(8), uint32(0)]), ...linked)), corrupt);
   assert.throws(() => decoded(frame(0x48, 0x40, Buffer.concat([uint32(9), uint32(1)]), ...linked)), tooLarge);
 });
 
-test('a limit within a block, between blocks, and within a stored block', () => {
+test('enforces the size limit within a block, between blocks and within a stored block', () => {
   const bytes = frame(0x60, 0x40, NO_SIZE, block(0x1f, a, 1, 0, 200, 0x10, 0x62), stored('xyz'), END);
   assert.equal(decodeLz4Frame(bytes, 224).length, 224);
   for (const limit of [1, 220, 221, 223])
@@ -108,31 +108,31 @@ test('checksums are verified', () => {
 });
 
 for (const [name, bytes] of [
-  ['another magic number', Buffer.concat([uint32(0x184d2203), frame(0x60, 0x40, NO_SIZE, END).subarray(4)])],
+  ['a wrong magic number', Buffer.concat([uint32(0x184d2203), frame(0x60, 0x40, NO_SIZE, END).subarray(4)])],
   ['version 2', frame(0xa0, 0x40, NO_SIZE, END)],
   ['a dictionary', frame(0x61, 0x40, NO_SIZE, END)],
   ['a reserved flag', frame(0x62, 0x40, NO_SIZE, END)],
   ['block size 3', frame(0x60, 0x30, NO_SIZE, END)],
   ['block size 8', frame(0x60, 0x80, NO_SIZE, END)],
   ['a wrong header checksum', frame(0x60, 0x40, NO_SIZE, END).fill(0, 6, 7)],
-  ['a content size that is cut', frame(0x68, 0x40, uint32(1))],
+  ['a truncated content size', frame(0x68, 0x40, uint32(1))],
   [
-    'a block above the size of blocks',
+    'a block above the maximum block size',
     frame(0x60, 0x40, NO_SIZE, uint32(65_537), new Uint8Array(65_537), END),
   ],
   [
-    'a block of more content than the size of blocks',
+    'a block that decompresses to more than the maximum block size',
     frame(0x60, 0x40, NO_SIZE, block(0x1f, a, 1, 0, ...Array.from({ length: 258 }, () => 255), 0, 0), END),
   ],
   ['no end mark', frame(0x60, 0x40, NO_SIZE, stored('a'))],
-  ['bytes behind the end mark', frame(0x60, 0x40, NO_SIZE, stored('a'), END, uint32(0))],
+  ['bytes after the end mark', frame(0x60, 0x40, NO_SIZE, stored('a'), END, uint32(0))],
   ['an offset of 0', frame(0x60, 0x40, NO_SIZE, block(0x10, a, 0, 0, 0x00), END)],
-  ['an offset beyond the start', frame(0x60, 0x40, NO_SIZE, block(0x10, a, 2, 0, 0x00), END)],
-  ['a block that ends in an offset', frame(0x60, 0x40, NO_SIZE, block(0x10, a, 1), END)],
-  ['a block that ends behind a match', frame(0x60, 0x40, NO_SIZE, block(0x10, a, 1, 0), END)],
+  ['an offset before the start of the output', frame(0x60, 0x40, NO_SIZE, block(0x10, a, 2, 0, 0x00), END)],
+  ['a block that ends inside an offset', frame(0x60, 0x40, NO_SIZE, block(0x10, a, 1), END)],
+  ['a block that ends with a match', frame(0x60, 0x40, NO_SIZE, block(0x10, a, 1, 0), END)],
   ['literals beyond the block', frame(0x60, 0x40, NO_SIZE, block(0x30, a, a), END)],
-  ['a number of literals that does not end', frame(0x60, 0x40, NO_SIZE, block(0xf0, 255, 255), END)],
-  ['a match length that does not end', frame(0x60, 0x40, NO_SIZE, block(0x1f, a, 1, 0, 255), END)],
+  ['a truncated literal length', frame(0x60, 0x40, NO_SIZE, block(0xf0, 255, 255), END)],
+  ['a truncated match length', frame(0x60, 0x40, NO_SIZE, block(0x1f, a, 1, 0, 255), END)],
 ] as const) {
   test(`corrupt: ${name}`, () => {
     assert.throws(() => decodeLz4Frame(bytes, MAX), corrupt);

@@ -52,22 +52,22 @@ export function uint32(bytes: Uint8Array, at: number): number {
 
 /** @throws CompressionError */
 export function readLz4FrameHeader(bytes: Uint8Array): Lz4FrameHeader {
-  if (bytes.length < MIN_HEADER_SIZE) throw corrupt('lz4', 'it ends within the frame header');
-  if (uint32(bytes, 0) !== MAGIC) throw corrupt('lz4', 'it does not begin with the magic number of a frame');
+  if (bytes.length < MIN_HEADER_SIZE) throw corrupt('lz4', 'truncated frame header');
+  if (uint32(bytes, 0) !== MAGIC) throw corrupt('lz4', 'invalid magic number');
   const flags = bytes[4]!;
   const descriptor = bytes[5]!;
   if ((flags & VERSION_MASK) !== VERSION || (flags & UNSUPPORTED_FLAGS) !== 0) {
-    throw corrupt('lz4', `frame flags 0x${flags.toString(16)}`);
+    throw corrupt('lz4', `unsupported frame flags 0x${flags.toString(16)}`);
   }
   const sizeCode = descriptor >> 4;
   if (sizeCode < 4 || sizeCode > 7 || (descriptor & 0x0f) !== 0) {
-    throw corrupt('lz4', `block descriptor 0x${descriptor.toString(16)}`);
+    throw corrupt('lz4', `invalid block descriptor 0x${descriptor.toString(16)}`);
   }
   const hasContentSize = (flags & CONTENT_SIZE_FLAG) !== 0;
   const size = MIN_HEADER_SIZE + (hasContentSize ? CONTENT_SIZE_SIZE : 0);
-  if (bytes.length < size) throw corrupt('lz4', 'it ends within the frame header');
+  if (bytes.length < size) throw corrupt('lz4', 'truncated frame header');
   if (((xxh32(bytes, 4, size - 1) >>> 8) & 0xff) !== bytes[size - 1])
-    throw corrupt('lz4', 'checksum of the frame header');
+    throw corrupt('lz4', 'frame header checksum mismatch');
   return {
     independent: (flags & INDEPENDENT_FLAG) !== 0,
     blockChecksums: (flags & BLOCK_CHECKSUM_FLAG) !== 0,
@@ -84,21 +84,21 @@ export function largestLz4Content(bytes: Uint8Array, header: Lz4FrameHeader): nu
   let largest = 0;
   let at = header.size;
   for (;;) {
-    if (bytes.length - at < 4) throw corrupt('lz4', 'it ends before the end mark');
+    if (bytes.length - at < 4) throw corrupt('lz4', 'missing end mark');
     const word = uint32(bytes, at);
     at += 4;
     if (word === 0) break;
     const stored = word >= STORED_FLAG;
     const size = stored ? word - STORED_FLAG : word;
     if (size > header.maxBlockSize || size + checksumSize > bytes.length - at) {
-      throw corrupt('lz4', `block of ${size} bytes at ${at}`);
+      throw corrupt('lz4', `invalid block size ${size} at position ${at}`);
     }
     largest += stored ? size : Math.min(header.maxBlockSize, size * MAX_RATIO);
     at += size + checksumSize;
   }
   const expectedEnd = at + (header.contentChecksum ? 4 : 0);
   if (bytes.length !== expectedEnd)
-    throw corrupt('lz4', `${bytes.length - expectedEnd} bytes too many behind the end mark`);
+    throw corrupt('lz4', `${bytes.length - expectedEnd} unexpected bytes after the end mark`);
   return largest;
 }
 
@@ -118,26 +118,26 @@ export function decodeLz4Frame(bytes: Uint8Array, maxSize: number): Uint8Array {
     const start = at + 4;
     const end = start + (stored ? word - STORED_FLAG : word);
     if (blockChecksums && xxh32(bytes, start, end) !== uint32(bytes, end)) {
-      throw corrupt('lz4', `checksum of the block at ${start}`);
+      throw corrupt('lz4', `checksum mismatch in the block at position ${start}`);
     }
     if (stored) {
       if (end - start > capacity - out)
-        throw isLimited ? tooLarge('lz4', maxSize) : corrupt('lz4', 'too much content');
+        throw isLimited ? tooLarge('lz4', maxSize) : corrupt('lz4', 'the content exceeds its declared size');
       output.set(bytes.subarray(start, end), out);
       out += end - start;
     } else {
       const limit = Math.min(capacity, out + maxBlockSize);
       const result = decodeLz4Block(bytes, start, end, output, out, limit, header.independent ? out : 0);
       if (result === 'no-room' && isLimited && limit - out < maxBlockSize) throw tooLarge('lz4', maxSize);
-      if (typeof result === 'string') throw corrupt('lz4', `the block at ${start}`);
+      if (typeof result === 'string') throw corrupt('lz4', `invalid block at position ${start}`);
       out = result;
     }
     at = end + (blockChecksums ? 4 : 0);
   }
   if (contentSize !== undefined && contentSize !== out)
-    throw corrupt('lz4', `${out} bytes of content, not ${contentSize}`);
+    throw corrupt('lz4', `expected ${contentSize} bytes of content, found ${out}`);
   if (header.contentChecksum && xxh32(output, 0, out) !== uint32(bytes, at + 4)) {
-    throw corrupt('lz4', 'checksum of the content');
+    throw corrupt('lz4', 'content checksum mismatch');
   }
   // Record views keep this buffer alive, so copy it if much of it is unused.
   return output === scratch || capacity - out > out / 4 ? output.slice(0, out) : output.subarray(0, out);

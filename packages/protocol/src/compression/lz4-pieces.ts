@@ -36,7 +36,7 @@ export function* lz4Pieces(bytes: Uint8Array, maxSize: number): Generator<Uint8A
     const start = at + 4;
     const end = start + (word >= STORED_FLAG ? word - STORED_FLAG : word);
     if (blockChecksums && xxh32(bytes, start, end) !== uint32(bytes, end))
-      throw corrupt('lz4', `checksum of the block at ${start}`);
+      throw corrupt('lz4', `checksum mismatch in the block at position ${start}`);
     let out = history;
     for (pause.at = start; pause.at < end;) {
       const from = out;
@@ -59,7 +59,7 @@ export function* lz4Pieces(bytes: Uint8Array, maxSize: number): Generator<Uint8A
           pause,
           out + PIECE_SIZE,
         );
-        if (typeof result === 'string') throw corrupt('lz4', `the block at ${start}`);
+        if (typeof result === 'string') throw corrupt('lz4', `invalid block at position ${start}`);
         out = result;
       }
       total += out - from;
@@ -73,7 +73,7 @@ export function* lz4Pieces(bytes: Uint8Array, maxSize: number): Generator<Uint8A
     at = end + (blockChecksums ? 4 : 0);
   }
   if (contentSize !== undefined && contentSize !== total)
-    throw corrupt('lz4', `${total} bytes of content, not ${contentSize}`);
+    throw corrupt('lz4', `expected ${contentSize} bytes of content, found ${total}`);
   if (hash !== undefined && hash.digest() !== uint32(bytes, at + 4))
-    throw corrupt('lz4', 'checksum of the content');
+    throw corrupt('lz4', 'content checksum mismatch');
 }

@@ -57,7 +57,7 @@ export function compressSnappyBlock(bytes: Uint8Array): Uint8Array {
 export function decompressSnappyBlock(bytes: Uint8Array): Uint8Array {
   let at = 0;
   const little = (count: number): number => {
-    if (count > bytes.length - at) throw new Error('it ends within an element');
+    if (count > bytes.length - at) throw new Error('truncated element');
     let value = 0;
     for (let index = 0; index < count; index++) value += bytes[at++]! * 2 ** (8 * index);
     return value;
@@ -72,7 +72,7 @@ export function decompressSnappyBlock(bytes: Uint8Array): Uint8Array {
     const upper = tag >> 2;
     if (kind === 0) {
       const length = 1 + (upper < MAX_SHORT_LITERALS ? upper : little(upper - MAX_SHORT_LITERALS + 1));
-      if (length > bytes.length - at || length > size - out) throw new Error(`${length} literals at ${at}`);
+      if (length > bytes.length - at || length > size - out) throw new Error(`invalid run of ${length} literals at position ${at}`);
       output.set(bytes.subarray(at, at + length), out);
       at += length;
       out += length;
@@ -81,10 +81,10 @@ export function decompressSnappyBlock(bytes: Uint8Array): Uint8Array {
     const length = kind === 1 ? (upper & 7) + 4 : upper + 1;
     const distance = kind === 1 ? ((upper & 0x38) << 5) | little(1) : little(kind === 2 ? 2 : 4);
     if (distance === 0 || distance > out || length > size - out)
-      throw new Error(`copy of ${length} bytes from ${distance} back at ${at}`);
+      throw new Error(`invalid copy of ${length} bytes from distance ${distance} at position ${at}`);
     // Copy byte by byte, because the source may overlap the destination to encode a repetition.
     for (const end = out + length; out < end; out++) output[out] = output[out - distance]!;
   }
-  if (out !== size) throw new Error(`${out} bytes, not ${size}`);
+  if (out !== size) throw new Error(`decompressed to ${out} bytes, not ${size}`);
   return output;
 }

@@ -19,43 +19,43 @@ function block(bytes: Uint8Array): Buffer {
   return Buffer.concat([size, bytes]);
 }
 
-test('a raw block, as librdkafka writes it', () => {
+test('decodes a raw block, as librdkafka writes it', () => {
   assert.deepEqual(Buffer.from(snappy.decompress(compressSync(text), text.length)), text);
   assert.throws(() => snappy.decompress(compressSync(text), text.length - 1), tooLarge);
 });
 
-test('what is written is xerial, in blocks', () => {
+test('writes xerial framing with multiple blocks', () => {
   const written = Buffer.from(snappy.compress(text));
   assert.deepEqual(written.subarray(0, 16), XERIAL_HEADER);
   const first = written.readInt32BE(16);
   assert.ok(first < written.length - 20, 'more than one block');
 });
 
-test('xerial streams one behind the other', () => {
+test('decodes concatenated xerial streams', () => {
   const written = snappy.compress(text);
   const twice = Buffer.concat([written, written]);
   assert.deepEqual(Buffer.from(snappy.decompress(twice, MAX)), Buffer.concat([text, text]));
   assert.throws(() => snappy.decompress(twice, text.length * 2 - 1), tooLarge);
 });
 
-test('xerial without blocks is nothing', () => {
+test('decodes a xerial header without blocks as empty', () => {
   assert.equal(snappy.decompress(XERIAL_HEADER, MAX).length, 0);
 });
 
 for (const [name, bytes] of [
-  ['nothing at all', new Uint8Array(0)],
-  ['a size of 5 bytes without an end', Buffer.from('ffffffffff', 'hex')],
-  ['a size beyond what the bytes can hold', Buffer.from('ffffff7f00', 'hex')],
+  ['empty input', new Uint8Array(0)],
+  ['an unterminated size varint', Buffer.from('ffffffffff', 'hex')],
+  ['an impossible declared size', Buffer.from('ffffff7f00', 'hex')],
   ['a block of negative size', Buffer.concat([XERIAL_HEADER, Buffer.from('ffffffff00', 'hex')])],
-  ['a block beyond the end', Buffer.concat([XERIAL_HEADER, block(compressSync(text)).subarray(0, -1)])],
-  ['part of the size of a block', Buffer.concat([XERIAL_HEADER, Buffer.from('0000', 'hex')])],
-  ['a block that is empty', Buffer.concat([XERIAL_HEADER, block(new Uint8Array(0))])],
+  ['a truncated block', Buffer.concat([XERIAL_HEADER, block(compressSync(text)).subarray(0, -1)])],
+  ['a truncated block length', Buffer.concat([XERIAL_HEADER, Buffer.from('0000', 'hex')])],
+  ['an empty block', Buffer.concat([XERIAL_HEADER, block(new Uint8Array(0))])],
   [
-    'a block that says less than it holds',
+    'a block that is larger than declared',
     Buffer.concat([Buffer.from([3]), compressSync('Moldau').subarray(1)]),
   ],
   [
-    'a block that says more than it holds',
+    'a block that is smaller than declared',
     Buffer.concat([Buffer.from([9]), compressSync('Moldau').subarray(1)]),
   ],
 ] as const) {

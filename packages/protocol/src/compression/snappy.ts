@@ -61,11 +61,11 @@ function uncompressedSize(bytes: Uint8Array): number {
   let size = 0;
   for (let index = 0; index < 5; index++) {
     const byte = bytes[index];
-    if (byte === undefined) throw corrupt('snappy', 'the block ends within its size');
+    if (byte === undefined) throw corrupt('snappy', 'truncated block size');
     size += (byte & 0x7f) * 2 ** (7 * index);
     if (byte < 0x80) return size;
   }
-  throw corrupt('snappy', 'the size of the block is longer than 5 bytes');
+  throw corrupt('snappy', 'the block size varint is longer than 5 bytes');
 }
 
 /** Splits the input into blocks without decompressing them. Throws if their total size exceeds `maxSize`. */
@@ -80,10 +80,10 @@ function blocksOf(bytes: Uint8Array, maxSize: number): Block[] {
       at += XERIAL_HEADER_SIZE;
       continue;
     }
-    if (bytes.length - at < 4) throw corrupt('snappy', `it ends within the size of a block at ${at}`);
+    if (bytes.length - at < 4) throw corrupt('snappy', `truncated block length at position ${at}`);
     const size = view.getInt32(at);
     at += 4;
-    if (size < 0 || size > bytes.length - at) throw corrupt('snappy', `block of ${size} bytes at ${at}`);
+    if (size < 0 || size > bytes.length - at) throw corrupt('snappy', `invalid block length ${size} at position ${at}`);
     const block = checkedBlock(bytes.subarray(at, at + size), room);
     room -= block.size;
     blocks.push(block);
@@ -95,14 +95,14 @@ function blocksOf(bytes: Uint8Array, maxSize: number): Block[] {
 function checkedBlock(bytes: Uint8Array, room: number): Block {
   const size = uncompressedSize(bytes);
   // Reject an impossible size before the library allocates it.
-  if (size > bytes.length * MAX_RATIO) throw corrupt('snappy', `${bytes.length} bytes cannot hold ${size}`);
+  if (size > bytes.length * MAX_RATIO) throw corrupt('snappy', `${bytes.length} bytes cannot decompress to ${size} bytes`);
   if (size > room) throw tooLarge('snappy', room);
   return { bytes, size };
 }
 
 function checkedOutput(output: string | Uint8Array, block: Block): Uint8Array {
   if (typeof output === 'string' || output.length !== block.size) {
-    throw corrupt('snappy', `a block of ${block.size} bytes came out as ${output.length}`);
+    throw corrupt('snappy', `a block declared ${block.size} bytes but decompressed to ${output.length}`);
   }
   return output;
 }

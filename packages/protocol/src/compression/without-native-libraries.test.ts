@@ -26,7 +26,7 @@ const content = fc
 
 const text = Buffer.from('Die Moldau fließt nach Norden, die Donau nach Osten. '.repeat(5000));
 
-test('lz4: the library reads the frames, and so does our own reader', () => {
+test('lz4: both the native library and our decoder read our frames', () => {
   fc.assert(
     fc.property(content, (bytes) => {
       const frame = encodeLz4Frame(bytes);
@@ -36,7 +36,7 @@ test('lz4: the library reads the frames, and so does our own reader', () => {
   );
 });
 
-test('snappy: the library reads the blocks, and ours reads those of the library', () => {
+test('snappy: our blocks and native blocks are interchangeable', () => {
   fc.assert(
     fc.property(content, (whole) => {
       const bytes = whole.subarray(0, SNAPPY_BLOCK);
@@ -48,7 +48,7 @@ test('snappy: the library reads the blocks, and ours reads those of the library'
   );
 });
 
-test('what repeats gets smaller, what does not hardly grows', () => {
+test('repetitive input shrinks and random input barely grows', () => {
   assert.ok(encodeLz4Frame(text).length < text.length / 20);
   assert.ok(compressSnappyBlock(text.subarray(0, SNAPPY_BLOCK)).length < SNAPPY_BLOCK / 10);
   const random = Uint8Array.from(
@@ -59,7 +59,7 @@ test('what repeats gets smaller, what does not hardly grows', () => {
   assert.ok(compressSnappyBlock(random).length <= random.length + 10);
 });
 
-test('snappy: whatever the block says, it is content of the size it names, or an error', () => {
+test('snappy: any input decodes within its declared size or throws', () => {
   const limit = 100_000;
   const check = (bytes: Uint8Array): void => {
     // Skip large declared sizes, which the caller rejects before allocating.

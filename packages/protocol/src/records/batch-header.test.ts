@@ -50,7 +50,7 @@ const sample = () =>
     ],
   });
 
-test('every field is read where it lies', () => {
+test('reads every field from its position', () => {
   const at = 3;
   fc.assert(
     fc.property(fc.uint8Array({ minLength: 70, maxLength: 70 }), (bytes) => {
@@ -81,7 +81,7 @@ test('every field is read where it lies', () => {
   );
 });
 
-test('what is derived from the fields', () => {
+test('computes the derived offsets and sequences', () => {
   const batch = sample();
   assert.equal(batchLastOffset(batch, 0), 8);
   assert.equal(batchNextOffset(batch, 0), 9);
@@ -91,7 +91,7 @@ test('what is derived from the fields', () => {
   assert.equal(batchLastSequence(buildBatch({ records: [{ value }] }), 0), -1);
 });
 
-test('base offset and leader epoch change without touching the CRC or anything else', () => {
+test('setting the base offset and leader epoch changes no other bytes', () => {
   const batch = sample();
   const before = batch.slice();
   setBatchBaseOffset(batch, 0, Number.MAX_SAFE_INTEGER);
@@ -103,7 +103,7 @@ test('base offset and leader epoch change without touching the CRC or anything e
   assert.deepEqual(batch.subarray(8, 12), before.subarray(8, 12));
 });
 
-test('LogAppendTime: type, timestamp and CRC change, in the middle of a buffer too', () => {
+test('setting LogAppendTime updates the type, timestamp and CRC at any buffer position', () => {
   const batch = sample();
   const bytes = new Uint8Array(batch.length + 10).fill(0xaa);
   bytes.set(batch, 5);
@@ -115,13 +115,13 @@ test('LogAppendTime: type, timestamp and CRC change, in the middle of a buffer t
   assert.equal(batchCrc(bytes, 5), batchComputedCrc(bytes, 5));
   assert.notEqual(batchCrc(bytes, 5), batchCrc(batch, 0));
   setBatchMaxTimestamp(bytes, 5, 'CreateTime', 1000);
-  assert.deepEqual(bytes.subarray(5, 5 + batch.length), batch, 'and back again');
+  assert.deepEqual(bytes.subarray(5, 5 + batch.length), batch, 'switching back must restore the original bytes');
   assert.ok(
     bytes.subarray(0, 5).every((byte) => byte === 0xaa) && bytes.subarray(-5).every((byte) => byte === 0xaa),
   );
 });
 
-test('an int64 that is no safe integer, and a batch beyond its bytes, are refused', () => {
+test('rejects an unsafe int64 and a batch that exceeds the buffer', () => {
   const batch = sample();
   assert.throws(() => setBatchBaseOffset(batch, 0, 2 ** 53), RangeError);
   assert.throws(() => setBatchBaseOffset(batch, 0, 0.5), RangeError);

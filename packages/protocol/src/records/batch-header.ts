@@ -256,7 +256,7 @@ export interface BatchHeader {
  * @throws RangeError if an int64 is not a safe integer or the batch does not fit into `bytes`
  */
 export function writeBatchHeader(bytes: Uint8Array, at: number, header: BatchHeader): void {
-  if (at + header.sizeInBytes > bytes.length) throw new RangeError('the batch ends beyond its bytes');
+  if (at + header.sizeInBytes > bytes.length) throw new RangeError('the batch does not fit into the buffer');
   setInt64(bytes, at + BATCH_BASE_OFFSET_AT, header.baseOffset);
   setInt32(bytes, at + BATCH_LENGTH_AT, header.sizeInBytes - LOG_OVERHEAD);
   setInt32(bytes, at + BATCH_LEADER_EPOCH_AT, header.leaderEpoch);

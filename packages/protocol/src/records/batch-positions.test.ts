@@ -8,7 +8,7 @@ const first = buildBatch({ records: [{ value: new Uint8Array(10) }] });
 const second = buildBatch({ records: [{ value: new Uint8Array(1000) }] });
 const both = Buffer.concat([first, second]);
 
-test('whole batches are found, one behind the other', () => {
+test('finds consecutive complete batches', () => {
   assert.deepEqual([...batchPositions(both)], [0, first.length]);
   assert.deepEqual([...batchPositions(both, first.length)], [first.length]);
   assert.equal(batchEnd(both, 0), first.length);
@@ -16,7 +16,7 @@ test('whole batches are found, one behind the other', () => {
   assert.equal(wholeBatchesSize(both), both.length);
 });
 
-test('the walk ends at a batch that is not whole, wherever it is cut', () => {
+test('stops at a batch that is truncated at any position', () => {
   for (let end = 0; end < both.length; end++) {
     const whole = end < first.length ? 0 : first.length;
     assert.equal(wholeBatchesSize(both, 0, end), whole);
@@ -25,7 +25,7 @@ test('the walk ends at a batch that is not whole, wherever it is cut', () => {
   }
 });
 
-test('a length that cannot be true ends the walk', () => {
+test('stops at an invalid length field', () => {
   for (const length of [-1, 0, 4, -(2 ** 31), 2 ** 31 - 1]) {
     const bytes = Buffer.concat([both, first]);
     bytes.writeInt32BE(length, first.length + 8);
@@ -33,7 +33,7 @@ test('a length that cannot be true ends the walk', () => {
   }
 });
 
-test('any bytes: positions go forward and stay inside', () => {
+test('yields increasing in-range positions for any input', () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 200 }), fc.nat(50), (bytes, at) => {
       let last = at - 1;
@@ -45,7 +45,7 @@ test('any bytes: positions go forward and stay inside', () => {
   );
 });
 
-test('the smallest batch that can be read has 61 bytes', () => {
+test('a complete header needs 61 bytes', () => {
   assert.equal(hasWholeHeader(10, 71), true);
   assert.equal(hasWholeHeader(10, 70), false);
 });

@@ -28,7 +28,7 @@ function verdicts(bytes: Uint8Array): (BatchFailure | undefined)[] {
   return (['producer', 'log'] as const).map((origin) => checkBatch(bytes, 0, bytes.length, origin));
 }
 
-test('good batches', () => {
+test('accepts valid batches', () => {
   assert.deepEqual(verdicts(batch()), [undefined, undefined]);
   assert.deepEqual(verdicts(batch({ ...idempotent, transactional: true, codec: 'zstd' })), [
     undefined,
@@ -89,7 +89,7 @@ const bad: readonly (readonly [string, Uint8Array, BatchFailure, BatchFailure | 
   ['LogAppendTime', batch({ logAppendTime: 5 }), 'log-append-time', undefined],
   ['no sequence', batch({ ...idempotent, baseSequence: -1 }), 'missing-sequence', undefined],
   ['no epoch', batch({ ...idempotent, producerEpoch: -1 }), 'missing-producer-epoch', undefined],
-  ['transaction of nobody', batch({ transactional: true }), 'missing-producer-id', undefined],
+  ['transactional without a producer ID', batch({ transactional: true }), 'missing-producer-id', undefined],
 ];
 
 for (const [name, bytes, fromProducer, inLog] of bad) {
@@ -99,7 +99,7 @@ for (const [name, bytes, fromProducer, inLog] of bad) {
   });
 }
 
-test('base offsets and max timestamps count in the log only: those of producers are overwritten', () => {
+test('checks the base offset and max timestamp only for stored batches', () => {
   const bytes = batch();
   bytes.writeBigInt64BE(2n ** 53n - 2n, 0);
   assert.deepEqual(verdicts(bytes), [undefined, 'unsafe-int64']);
@@ -107,7 +107,7 @@ test('base offsets and max timestamps count in the log only: those of producers 
   assert.deepEqual(verdicts(late), [undefined, 'unsafe-int64']);
 });
 
-test('without the CRC the rest is still checked', () => {
+test('checkBatchHeader skips only the CRC', () => {
   const flipped = batch().fill(1, 70, 71);
   assert.equal(checkBatchHeader(flipped, 0, flipped.length, 'producer'), undefined);
   assert.equal(checkBatchHeader(flipped, 0, flipped.length - 1, 'producer'), 'too-short');
@@ -117,12 +117,12 @@ test('without the CRC the rest is still checked', () => {
   );
 });
 
-test('a batch cut anywhere is too short', () => {
+test('reports a batch truncated at any position as too short', () => {
   const bytes = batch();
   for (let end = 0; end < bytes.length; end++) assert.equal(checkBatch(bytes, 0, end, 'log'), 'too-short');
 });
 
-test('a flipped bit is found wherever it is, except in base offset and leader epoch', () => {
+test('detects a flipped bit anywhere except in the base offset and leader epoch', () => {
   const good = batch();
   for (let bit = 8 * 8; bit < good.length * 8; bit++) {
     const position = bit >> 3;
@@ -133,7 +133,7 @@ test('a flipped bit is found wherever it is, except in base offset and leader ep
   }
 });
 
-test('any bytes get a verdict', () => {
+test('returns a result for any input', () => {
   const origin = fc.constantFrom<BatchOrigin>('producer', 'log');
   fc.assert(
     fc.property(

@@ -13,12 +13,12 @@ test('control records of other types are not markers', () => {
   assert.equal(readEndTransactionMarker(key(0, 0, 0xff, 0xff), null), undefined);
 });
 
-test('newer versions may only add to the end', () => {
+test('accepts newer versions with appended fields', () => {
   const marker = readEndTransactionMarker(key(0, 1, 0, 1, 9), key(0, 1, 0, 0, 0, 7, 9));
   assert.deepEqual(marker, { type: 'commit', coordinatorEpoch: 7 });
 });
 
-test('RecordError for what is none', () => {
+test('throws RecordError for a malformed marker', () => {
   assert.throws(() => readEndTransactionMarker(null, value), RecordError);
   assert.throws(() => readEndTransactionMarker(key(0, 0, 0), value), RecordError);
   assert.throws(() => readEndTransactionMarker(key(0x80, 0, 0, 1), value), RecordError);

@@ -52,13 +52,13 @@ export function readEndTransactionMarker(
   if (key === null || key.length < KEY_SIZE)
     throw new RecordError('the key of a control record is too short');
   const keyView = new DataView(key.buffer, key.byteOffset, key.byteLength);
-  if (keyView.getInt16(0) < 0) throw new RecordError(`control record of version ${keyView.getInt16(0)}`);
+  if (keyView.getInt16(0) < 0) throw new RecordError(`invalid control record version ${keyView.getInt16(0)}`);
   const typeId = keyView.getInt16(2);
   if (typeId !== TYPE_IDS.abort && typeId !== TYPE_IDS.commit) return undefined;
   if (value === null || value.length < VALUE_SIZE)
     throw new RecordError('the value of a control record is too short');
   const valueView = new DataView(value.buffer, value.byteOffset, value.byteLength);
   if (valueView.getInt16(0) < 0)
-    throw new RecordError(`transaction marker of version ${valueView.getInt16(0)}`);
+    throw new RecordError(`invalid transaction marker version ${valueView.getInt16(0)}`);
   return { type: typeId === TYPE_IDS.commit ? 'commit' : 'abort', coordinatorEpoch: valueView.getInt32(2) };
 }

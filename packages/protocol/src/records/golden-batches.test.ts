@@ -71,12 +71,12 @@ test('there are golden batches in every codec', () => {
 });
 
 for (const { name, bytes, dump } of golden) {
-  test(`Java's batch is read as Java reads it: ${name}`, () => {
+  test(`reads the same records as Java: ${name}`, () => {
     assert.equal(checkBatch(bytes, 0, bytes.length, 'log'), undefined);
     assert.deepEqual(dumpBatch(bytes), dump);
   });
 
-  test(`what was read is written again to the same content: ${name}`, () => {
+  test(`rebuilds a batch with the same content: ${name}`, () => {
     const rebuilt = buildBatch(optionsOf(bytes));
     assert.equal(checkBatch(rebuilt, 0, rebuilt.length, 'log'), undefined);
     assert.deepEqual(dumpBatch(rebuilt).slice(1), dump.slice(1));
@@ -88,7 +88,7 @@ for (const { name, bytes, dump } of golden) {
 }
 
 for (const type of ['commit', 'abort'] as const) {
-  test(`a marker is what Java writes: ${type}`, () => {
+  test(`writes the same marker as Java: ${type}`, () => {
     const expected = golden.find(({ name }) => name === `marker ${type}`)?.bytes;
     assert.ok(expected);
     const built = buildEndTransactionBatch({
@@ -108,7 +108,7 @@ for (const type of ['commit', 'abort'] as const) {
   });
 }
 
-test('a batch emptied by compaction is nothing but a header', () => {
+test('a batch emptied by compaction consists of only a header', () => {
   const empty = golden.find(({ name }) => name === 'emptied by compaction')?.bytes;
   assert.ok(empty);
   assert.equal(empty.length, RECORD_BATCH_OVERHEAD);

@@ -7,10 +7,10 @@ import { DecodeError } from '../protocol-error.ts';
 import { readMetadataRecord, writeMetadataRecord } from './metadata-record.ts';
 import { RecordError } from './record-error.ts';
 
-test('a topic and its partition, framed as the controllers write them', () => {
+test('round-trips topic and partition records in the KRaft frame format', () => {
   const id = new Uint8Array(16).fill(7);
   const bytes = writeMetadataRecord('TopicRecord', newTopicRecord({ name: 'orders', topicId: id }));
-  assert.deepEqual([...bytes.subarray(0, 4)], [1, 2, 0, 7], 'frame 1, kind 2, version 0, a string of 6');
+  assert.deepEqual([...bytes.subarray(0, 4)], [1, 2, 0, 7], 'frame version 1, type 2, version 0, then a string of length 6');
   const topic = readMetadataRecord(bytes);
   assert.equal(topic.name, 'TopicRecord');
   assert.equal((topic.message as { name: string }).name, 'orders');
@@ -22,7 +22,7 @@ test('a topic and its partition, framed as the controllers write them', () => {
   );
 });
 
-test('kinds that nobody here needs are named', () => {
+test('names record types that it does not decode', () => {
   assert.deepEqual(readMetadataRecord(Uint8Array.of(1, 20, 0)), {
     name: 'NoOpRecord',
     kind: 20,
@@ -32,7 +32,7 @@ test('kinds that nobody here needs are named', () => {
   assert.equal(readMetadataRecord(Uint8Array.of(1, 99, 0)).name, 'kind 99');
 });
 
-test('an unknown frame, and any other bytes, are refused clearly', () => {
+test('throws RecordError or DecodeError for an unknown frame version or invalid bytes', () => {
   assert.throws(() => readMetadataRecord(Uint8Array.of(2, 2, 0)), RecordError);
   assert.throws(() => readMetadataRecord(null), RecordError);
   fc.assert(

@@ -101,11 +101,11 @@ function isKnown(name: string): name is keyof Messages {
 
 /** @throws RecordError or DecodeError */
 export function readMetadataRecord(value: Uint8Array | null): MetadataRecord {
-  if (value === null) throw new RecordError('a record of the metadata log has no value');
+  if (value === null) throw new RecordError('a metadata record has no value');
   const reader = new Reader(value);
   const frameVersion = reader.uvarint('frameVersion');
   if (frameVersion !== FRAME_VERSION) {
-    throw new RecordError(`a record of the metadata log in frame version ${frameVersion}`);
+    throw new RecordError(`unsupported metadata record frame version ${frameVersion}`);
   }
   const kind = reader.uvarint('kind');
   const version = reader.uvarint('version');
@@ -129,7 +129,7 @@ export function writeMetadataRecord<Name extends keyof Messages>(
 ): Uint8Array {
   const writer = new Writer();
   const kind = [...KINDS].find(([, known]) => known === name)?.[0];
-  if (kind === undefined) throw new RangeError(`no kind of metadata record is called ${name}`);
+  if (kind === undefined) throw new RangeError(`unknown metadata record type ${name}`);
   for (const part of [FRAME_VERSION, kind, version]) writer.uvarint(part);
   CODECS[name].encode(writer, message, version);
   return writer.toBytes();

@@ -29,7 +29,7 @@ function plain(record: NewRecord): unknown {
   return [record.offset, record.timestamp, copy(record.key), copy(record.value), headers];
 }
 
-test('what was written is read, in every codec, at any place of a buffer', () => {
+test('round-trips records in every codec at any buffer position', () => {
   fc.assert(
     fc.property(
       fc.array(newRecord, { maxLength: 20 }),
@@ -49,7 +49,7 @@ test('what was written is read, in every codec, at any place of a buffer', () =>
   );
 });
 
-test('times and offsets alone: whatever stands behind them', () => {
+test('nextTimestamp() reads offsets and timestamps without parsing the rest', () => {
   fc.assert(
     fc.property(fc.array(newRecord, { maxLength: 20 }), codec, baseOffset, (records, codec, baseOffset) => {
       const cursor = openBatch(buildBatch({ records, codec, baseOffset }));
@@ -67,7 +67,7 @@ test('times and offsets alone: whatever stands behind them', () => {
   assert.equal(openBatch(batch).nextTime(), true);
 });
 
-test('gaps left by compaction, and the last offset of the original batch', () => {
+test('reads a compacted batch with offset gaps', () => {
   const value = utf8.encode('v');
   const records = [3, 8, 9].map((offset) => ({ offset: 100 + offset, timestamp: 5, value }));
   const batch = buildBatch({ baseOffset: 100, lastOffset: 120, records, deleteHorizon: 4000 });
@@ -99,7 +99,7 @@ test('an uncompressed batch is not copied', () => {
   assert.equal(record.headers[0]?.value?.buffer, batch.buffer);
 });
 
-test('a cursor gives fields only when asked, headers twice if asked twice', () => {
+test('a cursor decodes fields lazily and can decode headers repeatedly', () => {
   const headers = [
     { key: 'a', value: null },
     { key: 'ä', value: utf8.encode('2') },
@@ -115,7 +115,7 @@ test('a cursor gives fields only when asked, headers twice if asked twice', () =
   assert.equal(cursor.next(), false);
 });
 
-test('decompression off the event loop reads the same', async () => {
+test('openBatchAsync() reads the same records', async () => {
   for (const codec of CODEC_NAMES) {
     const batch = buildBatch({ codec, records: [{ value: new Uint8Array(1000) }] });
     const cursor = await openBatchAsync(batch);
@@ -124,7 +124,7 @@ test('decompression off the event loop reads the same', async () => {
   }
 });
 
-test('a batch that would decompress beyond the limit is refused', async () => {
+test('rejects a batch that decompresses beyond the limit', async () => {
   for (const codec of CODEC_NAMES.slice(1)) {
     const batch = buildBatch({ codec, records: [{ value: new Uint8Array(100_000) }] });
     const tooLarge = (error: unknown) => error instanceof CompressionError && error.code === 'TOO_LARGE';
@@ -148,20 +148,20 @@ function batchOf(records: readonly number[], count: number): Uint8Array {
 // size, attributes, timestamp delta, offset delta, key null, value null, no headers
 const smallest = [12, 0, 0, 0, 1, 1, 0];
 
-test('the smallest record', () => {
+test('reads a minimal record', () => {
   assert.equal([...readRecords(batchOf(smallest, 1))].length, 1);
 });
 
 const malformed: readonly (readonly [string, readonly number[], number])[] = [
-  ['no record where one is announced', [], 1],
-  ['bytes behind the last record', [...smallest, 0], 1],
+  ['a missing record', [], 1],
+  ['bytes after the last record', [...smallest, 0], 1],
   ['a size of 0', [0], 1],
   ['a negative size', [11, 0, 0, 0, 1, 1, 0], 1],
   ['a size beyond the batch', [14, 0, 0, 0, 1, 1, 0], 1],
-  ['a size beyond what the record needs', [14, 0, 0, 0, 1, 1, 0, 0], 1],
-  ['a record within what the size of another covers', [26, 0, 0, 0, 1, 1, 0, 12, 0, 0, 2, 1, 1, 0], 2],
-  ['a size below what the record needs', [10, 0, 0, 0, 1, 1, 0], 1],
-  ['a size that does not end', [0x80, 0x80], 1],
+  ['a size larger than the fields', [14, 0, 0, 0, 1, 1, 0, 0], 1],
+  ['a size that covers the next record', [26, 0, 0, 0, 1, 1, 0, 12, 0, 0, 2, 1, 1, 0], 2],
+  ['a size smaller than the fields', [10, 0, 0, 0, 1, 1, 0], 1],
+  ['a truncated size', [0x80, 0x80], 1],
   ['a size of 6 bytes', [0x8c, 0x80, 0x80, 0x80, 0x80, 0x00, 0, 0, 0, 1, 1, 0], 1],
   ['a size beyond 32 bits', [0x8c, 0x80, 0x80, 0x80, 0x10, 0, 0, 0, 1, 1, 0], 1],
   ['an offset beyond the last', [12, 0, 0, 2, 1, 1, 0], 1],
@@ -175,7 +175,7 @@ const malformed: readonly (readonly [string, readonly number[], number])[] = [
   ['a header key beyond the record', [16, 0, 0, 0, 1, 1, 2, 4, 1], 1],
   ['a header value beyond the record', [16, 0, 0, 0, 1, 1, 2, 0, 2], 1],
   ['a timestamp beyond 53 bits', [26, 0, 0xfe, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f, 0, 1, 1, 0], 1],
-  ['a timestamp that does not end', [6, 0, 0x80, 0x80], 1],
+  ['a truncated timestamp', [6, 0, 0x80, 0x80], 1],
   ['no timestamp', [2, 0], 1],
   ['a timestamp of 11 bytes', [32, 0, ...Array.from({ length: 10 }, () => 0x80), 0, 0, 1, 1, 0], 1],
 ];
@@ -186,12 +186,12 @@ for (const [name, records, count] of malformed) {
   });
 }
 
-test('numbers longer than they need to be are read', () => {
+test('accepts non-minimal varints', () => {
   const padded = [0x8e, 0, 0, 0x80, 0, 0, 1, 1, 0];
   assert.equal([...readRecords(batchOf(padded, 1))].length, 1);
 });
 
-test('fuzz: mutated records behind a right CRC give records, RecordError or CompressionError', () => {
+test('mutated records with a valid CRC decode or throw RecordError or CompressionError', () => {
   const mutation = fc.tuple(fc.nat(), fc.nat(255));
   fc.assert(
     fc.property(
@@ -221,7 +221,7 @@ test('fuzz: mutated records behind a right CRC give records, RecordError or Comp
   );
 });
 
-test('the builder knows its size as it grows, and is used once', async () => {
+test('the builder tracks its size and can be built only once', async () => {
   const builder = new BatchBuilder({ baseOffset: 5 });
   assert.equal(builder.sizeInBytes, RECORD_BATCH_OVERHEAD);
   for (let index = 0; index < 100; index++) builder.append(1000 + index, utf8.encode(`key ${index}`), null);
@@ -229,12 +229,12 @@ test('the builder knows its size as it grows, and is used once', async () => {
   assert.equal(builder.recordCount, 100);
   const batch = builder.build();
   assert.equal(batch.length, sizeInBytes);
-  assert.throws(() => builder.append(0, null, null), /has been built/);
-  assert.throws(() => builder.build(), /built already/);
-  await assert.rejects(builder.buildAsync(), /built already/);
+  assert.throws(() => builder.append(0, null, null), /already been built/);
+  assert.throws(() => builder.build(), /already been built/);
+  await assert.rejects(builder.buildAsync(), /already been built/);
 });
 
-test('a batch built off the event loop reads the same, and holds no more memory than it needs', async () => {
+test('buildAsync() produces a valid batch without retaining excess memory', async () => {
   for (const codec of CODEC_NAMES) {
     const builder = new BatchBuilder({ codec }, 100_000);
     builder.append(1, null, utf8.encode('value '.repeat(100)));
@@ -245,7 +245,7 @@ test('a batch built off the event loop reads the same, and holds no more memory 
   }
 });
 
-test('what the format cannot carry is refused, and the builder goes on', () => {
+test('the builder rejects an invalid offset or timestamp and remains usable', () => {
   const builder = new BatchBuilder({ baseOffset: 5 });
   builder.append(0, null, null, [], 9);
   assert.throws(() => builder.append(0, null, null, [], 9), RangeError);

@@ -101,7 +101,7 @@ export class RecordCursor {
     this.#valueAt = this.#at;
     if (this.#valueSize > 0) this.#at += this.#valueSize;
     this.#skipHeaders(end);
-    if (this.#at !== end) throw this.#error(`${end - this.#at} bytes behind its last header`);
+    if (this.#at !== end) throw this.#error(`${end - this.#at} unexpected bytes after the last header`);
     this.#read++;
     return true;
   }
@@ -122,24 +122,24 @@ export class RecordCursor {
   /** Reads the next record through its offset delta. Returns false after the last record. */
   #begin(): boolean {
     if (this.#read === this.#count) {
-      if (this.#at !== this.#end) throw this.#error(`${this.#end - this.#at} bytes behind the last record`);
+      if (this.#at !== this.#end) throw this.#error(`${this.#end - this.#at} unexpected bytes after the last record`);
       return false;
     }
     this.#recordAt = this.#at;
     const size = this.#varint(this.#end);
-    if (size < 0 || size > this.#end - this.#at) throw this.#error(`record size ${size}`);
+    if (size < 0 || size > this.#end - this.#at) throw this.#error(`invalid record size ${size}`);
     const end = this.#at + size;
     this.#recordEnd = end;
     // Skip the attributes byte. No bits are defined, and Kafka ignores it too.
-    if (size === 0) throw this.#error('record size 0');
+    if (size === 0) throw this.#error('invalid record size 0');
     this.#at++;
     const timestamp = this.#baseTimestamp + this.#varlong(end);
     this.#behindTimestamp = this.#at;
     this.timestamp = this.#logAppendTime ?? timestamp;
-    if (!Number.isSafeInteger(timestamp)) throw this.#error(`timestamp ${timestamp}`);
+    if (!Number.isSafeInteger(timestamp)) throw this.#error(`invalid timestamp ${timestamp}`);
     const offset = this.#baseOffset + this.#varint(end);
     if (offset > this.#lastOffset || offset < this.#baseOffset || (this.#read > 0 && offset <= this.offset)) {
-      throw this.#error(`offset ${offset}`);
+      throw this.#error(`invalid offset ${offset}`);
     }
     this.offset = offset;
     return true;
@@ -193,12 +193,12 @@ export class RecordCursor {
   #skipHeaders(end: number): void {
     const count = this.#varint(end);
     // A header takes at least 2 bytes.
-    if (count < 0 || count * 2 > end - this.#at) throw this.#error(`${count} headers`);
+    if (count < 0 || count * 2 > end - this.#at) throw this.#error(`invalid header count ${count}`);
     this.headerCount = count;
     this.#headersAt = this.#at;
     for (let index = 0; index < count; index++) {
       const keySize = this.#fieldSize(end, 'header key');
-      if (keySize < 0) throw this.#error('a header without key');
+      if (keySize < 0) throw this.#error('null header key');
       this.#at += keySize;
       const valueSize = this.#fieldSize(end, 'header value');
       if (valueSize > 0) this.#at += valueSize;
@@ -208,7 +208,7 @@ export class RecordCursor {
   /** Reads a field length and checks it against `end`. A negative length means null. */
   #fieldSize(end: number, what: string): number {
     const size = this.#varint(end);
-    if (size > end - this.#at) throw this.#error(`${what} of ${size} bytes where ${end - this.#at} are left`);
+    if (size > end - this.#at) throw this.#error(`${what} length ${size} exceeds the remaining ${end - this.#at} bytes`);
     return size;
   }
 
@@ -217,16 +217,16 @@ export class RecordCursor {
     let at = this.#at;
     let zigzag = 0;
     for (let shift = 0; shift < 35; shift += 7) {
-      if (at >= end) throw this.#error('a number that does not end');
+      if (at >= end) throw this.#error('truncated varint');
       const byte = bytes[at++]!;
       zigzag |= (byte & 0x7f) << shift;
       if (byte < 0x80) {
-        if (shift === 28 && byte > 0x0f) throw this.#error('a number beyond 32 bits');
+        if (shift === 28 && byte > 0x0f) throw this.#error('varint exceeds 32 bits');
         this.#at = at;
         return (zigzag >>> 1) ^ -(zigzag & 1);
       }
     }
-    throw this.#error('a number longer than 5 bytes');
+    throw this.#error('varint is longer than 5 bytes');
   }
 
   #varlong(end: number): number {
@@ -238,10 +238,10 @@ export class RecordCursor {
     for (let scale = 64; byte >= 0x80; scale *= 128) {
       byte = at < end ? bytes[at++]! : -1;
       magnitude += (byte & 0x7f) * scale;
-      if (magnitude > Number.MAX_SAFE_INTEGER) throw this.#error('a number beyond 53 bits');
-      if (at - this.#at > 10) throw this.#error('a number longer than 10 bytes');
+      if (magnitude > Number.MAX_SAFE_INTEGER) throw this.#error('varlong exceeds 53 bits');
+      if (at - this.#at > 10) throw this.#error('varlong is longer than 10 bytes');
     }
-    if (byte === -1) throw this.#error('a number that does not end');
+    if (byte === -1) throw this.#error('truncated varlong');
     this.#at = at;
     return negative ? -magnitude - 1 : magnitude;
   }

@@ -28,7 +28,7 @@ const ANYTHING: RecordRules = {
   oldest: Number.NEGATIVE_INFINITY,
   newest: Number.POSITIVE_INFINITY,
   refuse: (index) => {
-    throw new RecordError(`record ${index}: a timestamp that is no safe integer`);
+    throw new RecordError(`record ${index}: the timestamp is not a safe integer`);
   },
 };
 
@@ -87,8 +87,8 @@ function batchOf(list: readonly NewRecord[]): Uint8Array {
   return buildBatch({ records: list });
 }
 
-describe('the walk over records', () => {
-  it('finds nothing wrong with what was built, however it is cut, and the newest timestamp', () =>
+describe('RecordValidator', () => {
+  it('accepts valid records in any chunk size and finds the max timestamp', () =>
     holds(
       property(records, pieceSizes, (list, pieceSize) => {
         const newest = Math.max(-1, ...list.map(({ timestamp }) => timestamp));
@@ -97,7 +97,7 @@ describe('the walk over records', () => {
       { numRuns: 1000 },
     ));
 
-  it('comes to the verdict of the reader of records, whatever has been changed', () => {
+  it('agrees with RecordCursor on mutated records', () => {
     let refused = 0;
     const changes = array(tuple(nat(10_000), integer({ min: 0, max: 255 })), { minLength: 1, maxLength: 3 });
     holds(
@@ -112,10 +112,10 @@ describe('the walk over records', () => {
       }),
       { numRuns: 4000 },
     );
-    assert.ok(refused > 200, `${refused} were refused`);
+    assert.ok(refused > 200, `${refused} were rejected`);
   });
 
-  it('comes to the same verdict on any bytes', () =>
+  it('agrees with RecordCursor on arbitrary bytes', () =>
     holds(
       property(
         uint8Array({ minLength: 1, maxLength: 60 }),
@@ -134,7 +134,7 @@ describe('the walk over records', () => {
       { numRuns: 4000 },
     ));
 
-  it('refuses a batch that counts more or fewer records than it has', () => {
+  it('rejects a batch with a wrong record count', () => {
     for (const count of [1, 3, 0x7fff_ffff]) {
       const batch = batchOf([{ timestamp: 1 }, { timestamp: 2 }]);
       new DataView(batch.buffer, batch.byteOffset).setInt32(BATCH_RECORD_COUNT_AT, count);
@@ -142,12 +142,12 @@ describe('the walk over records', () => {
     }
   });
 
-  it('refuses offsets with a gap, which only compaction leaves', () => {
+  it('rejects offset gaps, which only compaction may create', () => {
     const list = [0, 2].map((offset) => ({ timestamp: 1, offset }));
     assert.equal(walk(buildBatch({ records: list, lastOffset: 2 })), undefined);
   });
 
-  it('names the records that break a rule, and takes those without a timestamp', () => {
+  it('reports records that violate a rule and accepts a missing timestamp', () => {
     const broken: string[] = [];
     const rules: RecordRules = {
       needsKey: true,
@@ -170,7 +170,7 @@ describe('the walk over records', () => {
     }
   });
 
-  it('names the records whose timestamp is no safe integer, whatever is allowed', () => {
+  it('reports a timestamp that is not a safe integer, regardless of the rules', () => {
     const broken: string[] = [];
     const rules: RecordRules = { ...ANYTHING, refuse: (index, why) => broken.push(`${index} ${why}`) };
     const batch = batchOf([{ timestamp: 10 }, { timestamp: 20 }]);

@@ -129,7 +129,7 @@ export class RecordWalk {
       if (this.#next === SIZE && this.#digits === 0) {
         at = this.#walkWhole(bytes, at, end);
         if (at === end) return;
-        if (this.#read === this.#count) throw this.#error('there are bytes behind the last one');
+        if (this.#read === this.#count) throw this.#error('unexpected bytes after the last record');
       }
       at = this.#step(bytes, at, end);
     }
@@ -141,7 +141,7 @@ export class RecordWalk {
    * @throws RecordError if records are missing
    */
   finish(): void {
-    if (this.#read !== this.#count) throw this.#error('the batch ends before it does');
+    if (this.#read !== this.#count) throw this.#error('the batch ends before this record is complete');
   }
 
   /**
@@ -230,7 +230,7 @@ export class RecordWalk {
         return at;
       }
       if (at === end) return at;
-      if (this.#next !== SIZE && this.#left === 0) throw this.#error('it ends before all its fields');
+      if (this.#next !== SIZE && this.#left === 0) throw this.#error('the record size is too small for its fields');
       const byte = bytes[at++]!;
       this.#left--;
       if (this.#next === ATTRIBUTES) this.#next = TIMESTAMP;
@@ -250,13 +250,13 @@ export class RecordWalk {
     }
     this.#digits++;
     const isLong = this.#next === TIMESTAMP;
-    if (!isLong && this.#magnitude >= 2 ** 31) throw this.#error('a number in it has more than 32 bits');
+    if (!isLong && this.#magnitude >= 2 ** 31) throw this.#error('a varint exceeds 32 bits');
     if (byte < 0x80) {
       this.#digits = 0;
       return true;
     }
     if (this.#digits === (isLong ? MAX_VARLONG_SIZE : MAX_VARINT_SIZE))
-      throw this.#error(`a number in it is longer than ${this.#digits} bytes`);
+      throw this.#error(`a varint is longer than ${this.#digits} bytes`);
     return false;
   }
 
@@ -280,7 +280,7 @@ export class RecordWalk {
         return;
       case OFFSET:
         if (value !== this.#read)
-          throw this.#error(`its offset is ${value} behind the base offset, not ${this.#read}`);
+          throw this.#error(`its offset delta is ${value}, expected ${this.#read}`);
         this.#next = KEY;
         return;
       case KEY:
@@ -305,7 +305,7 @@ export class RecordWalk {
         this.#next = value === 0 ? NOTHING : HEADER_KEY;
         return;
       case HEADER_KEY:
-        if (value < 0) throw this.#error('a header of it has no key');
+        if (value < 0) throw this.#error('a header has a null key');
         this.#skipField(value, 'header key');
         this.#next = HEADER_VALUE;
         return;
@@ -317,12 +317,12 @@ export class RecordWalk {
   }
 
   #skipField(size: number, what: string): void {
-    if (size > this.#left) throw this.#error(`its ${what} has ${size} bytes where ${this.#left} are left`);
+    if (size > this.#left) throw this.#error(`its ${what} length ${size} exceeds the remaining ${this.#left} bytes`);
     this.#skip = Math.max(size, 0);
   }
 
   #endRecord(): void {
-    if (this.#left !== 0) throw this.#error(`there are ${this.#left} bytes behind its last field`);
+    if (this.#left !== 0) throw this.#error(`${this.#left} unexpected bytes after its last field`);
     const timestamp = this.#timestamp;
     const index = this.#read;
     if (timestamp > this.#maxTimestamp) this.#maxTimestamp = timestamp;

@@ -116,7 +116,7 @@ export class BatchBuilder {
     headers: readonly RecordHeader[] = NO_HEADERS,
     offset: number = this.#lastOffset + 1,
   ): void {
-    if (this.#built) throw new Error('the batch has been built: no record can be added');
+    if (this.#built) throw new Error('cannot append a record: the batch has already been built');
     const first = this.#count === 0;
     const baseTimestamp =
       first && this.#options.deleteHorizon === undefined ? timestamp : this.#baseTimestamp;
@@ -166,7 +166,7 @@ export class BatchBuilder {
   }
 
   #finish(): CodecName {
-    if (this.#built) throw new Error('the batch has been built already');
+    if (this.#built) throw new Error('the batch has already been built');
     this.#built = true;
     // Readers expect an empty batch to have no compressed data.
     return this.#count === 0 ? 'none' : (this.#options.codec ?? 'none');
@@ -248,10 +248,10 @@ function checkDeltas(
 ): void {
   if (!Number.isSafeInteger(timestamp) || !Number.isSafeInteger(timestampDelta)) {
     throw new RangeError(
-      `timestamp ${timestamp} of a record, or its distance from the first, is not a safe integer`,
+      `record timestamp ${timestamp} or its delta from the base timestamp is not a safe integer`,
     );
   }
   if (!beyondLast || !Number.isInteger(offsetDelta) || offsetDelta > MAX_INT32) {
-    throw new RangeError(`a record cannot have offset delta ${offsetDelta} here`);
+    throw new RangeError(`invalid offset delta ${offsetDelta}: offsets must increase and the delta must fit into an int32`);
   }
 }

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { utf8Size, writeUtf8 } from './utf8.ts';
 
-test('size and bytes are those of TextEncoder, for lone surrogates too', () => {
+test('matches TextEncoder, including for lone surrogates', () => {
   const units = fc.array(
     fc.oneof(fc.nat(0x7f), fc.nat(0x7ff), fc.nat(0xffff), fc.integer({ min: 0xd800, max: 0xdfff })),
   );

@@ -48,7 +48,7 @@ const safeBorders = [
   Number.MIN_SAFE_INTEGER,
 ];
 
-test('varints at their borders and in between', () => {
+test('encodes boundary and random varints like the reference', () => {
   const check = (value: number) => {
     assert.deepEqual(written(writeVarint, value), reference(value), String(value));
     assert.equal(varintSize(value), reference(value).length, String(value));
@@ -57,7 +57,7 @@ test('varints at their borders and in between', () => {
   fc.assert(fc.property(fc.integer(), check));
 });
 
-test('varlongs at their borders and in between', () => {
+test('encodes boundary and random varlongs like the reference', () => {
   const check = (value: number) => {
     assert.deepEqual(written(writeVarlong, value), reference(value), String(value));
     assert.equal(varlongSize(value), reference(value).length, String(value));

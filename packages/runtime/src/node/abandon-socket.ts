@@ -9,7 +9,7 @@ export function abandonWith(socket: net.Socket, signal: AbortSignal | undefined)
     return () => {};
   }
   const abandon = (): void => {
-    socket.destroy(new Error('nobody waits for this connection any more'));
+    socket.destroy(new Error('the connection attempt was aborted'));
   };
   const settled = (): void => signal.removeEventListener('abort', abandon);
   if (signal.aborted) {

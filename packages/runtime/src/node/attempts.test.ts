@@ -5,16 +5,16 @@ import { ObjectStoreError, type ObjectStoreErrorCode } from '../object-store.ts'
 import { SimulatedScheduler } from '../simulated/simulated-scheduler.ts';
 import { attempt } from './attempts.ts';
 
-const failure = (code: ObjectStoreErrorCode, message = 'it did not work'): Promise<never> =>
+const failure = (code: ObjectStoreErrorCode, message = 'request failed'): Promise<never> =>
   Promise.reject(new ObjectStoreError(code, message));
 
 describe('attempts', () => {
-  it('are repeated after pauses that grow, as long as the store is unavailable', async () => {
+  it('retries with exponential backoff and jitter while the store is unavailable', async () => {
     const pauses = new Set<number>();
     for (let seed = 0; seed < 50; seed++) {
       const { clock, random, run } = world(seed);
       const at: number[] = [];
-      const limits = { clock, random, action: 'Cannot ask', attempts: 4, timeLimitMs: 1000 };
+      const limits = { clock, random, action: 'Cannot read', attempts: 4, timeLimitMs: 1000 };
       const work = attempt(limits, () => {
         at.push(clock.monotonic());
         return at.length < 4 ? failure('UNAVAILABLE') : Promise.resolve('done');
@@ -24,10 +24,10 @@ describe('attempts', () => {
       assert.ok(second - first <= 100 && third - second <= 200 && fourth - third <= 400);
       pauses.add(fourth - third);
     }
-    assert.ok(Math.max(...pauses) > 200 && pauses.size > 20, 'they grow, and differ');
+    assert.ok(Math.max(...pauses) > 200 && pauses.size > 20, 'the backoff must grow and vary');
   });
 
-  it('end with the failure of the last, or with one that says that repeating does not help', async () => {
+  it('throws the last error, or the first non-retriable error', async () => {
     for (const [code, expected] of [
       ['UNAVAILABLE', 3],
       ['REFUSED', 1],
@@ -36,24 +36,24 @@ describe('attempts', () => {
     ] as const) {
       const { clock, random, run } = world(1);
       let count = 0;
-      const work = attempt({ clock, random, action: 'Cannot ask', attempts: 3, timeLimitMs: 1000 }, () =>
+      const work = attempt({ clock, random, action: 'Cannot read', attempts: 3, timeLimitMs: 1000 }, () =>
         failure(code, `number ${(count += 1)}`),
       );
       await assert.rejects(run(work), { code, message: `number ${expected}` });
     }
   });
 
-  it('are given up when their time is over, whether or not they notice', async () => {
+  it('times out and aborts an attempt that ignores the signal', async () => {
     const { clock, random, run } = world(1);
     const signals: AbortSignal[] = [];
     const work = attempt(
-      { clock, random, action: 'Cannot ask', attempts: 2, timeLimitMs: 1000 },
+      { clock, random, action: 'Cannot read', attempts: 2, timeLimitMs: 1000 },
       (signal) => {
         signals.push(signal);
         return new Promise<never>(() => {});
       },
     );
-    await assert.rejects(run(work), { code: 'UNAVAILABLE', message: 'Cannot ask: no answer within 1000 ms' });
+    await assert.rejects(run(work), { code: 'UNAVAILABLE', message: 'Cannot read: no response within 1000 ms' });
     assert.ok(clock.monotonic() >= 2000 && clock.monotonic() <= 2100);
     assert.deepEqual(
       signals.map((signal) => signal.aborted),
@@ -61,10 +61,10 @@ describe('attempts', () => {
     );
   });
 
-  it('leave no timer behind', async () => {
+  it('cancels its timer on success', async () => {
     const { clock, random, run } = world(1);
     await run(
-      attempt({ clock, random, action: 'Cannot ask', attempts: 1, timeLimitMs: 1000 }, () =>
+      attempt({ clock, random, action: 'Cannot read', attempts: 1, timeLimitMs: 1000 }, () =>
         Promise.resolve(),
       ),
     );

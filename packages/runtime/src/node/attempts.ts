@@ -52,7 +52,7 @@ function inTime<T>(
   return new Promise((resolve, reject) => {
     const controller = new AbortController();
     const timer = clock.setTimer(timeLimitMs, () => {
-      reject(new ObjectStoreError('UNAVAILABLE', `${action}: no answer within ${timeLimitMs} ms`));
+      reject(new ObjectStoreError('UNAVAILABLE', `${action}: no response within ${timeLimitMs} ms`));
       controller.abort();
     });
     work(controller.signal)

@@ -47,7 +47,7 @@ const get = async (room = 10, signal = new AbortController().signal): Promise<st
   return found && Buffer.from(found).toString();
 };
 
-it('reads answers that come in any pieces, one after the other on one connection', async () => {
+it('reads consecutive responses on one connection, regardless of chunk boundaries', async () => {
   const whole = `${HEAD}6\r\nETag: 1\r\n\r\nabcdef`;
   for (const pieces of [
     [whole],
@@ -64,7 +64,7 @@ it('reads answers that come in any pieces, one after the other on one connection
   assert.equal(asked[0], 'GET /a HTTP/1.1\r\nhost: x\r\n\r\n');
 });
 
-it('reads what is large into its place', async () => {
+it('reads a large body directly into the destination buffer', async () => {
   const large = Buffer.alloc(3_000_000, 'abcdefg');
   answer = [`${HEAD}${large.length}\r\n\r\n`, large];
   const into = new Uint8Array(large.length);
@@ -73,7 +73,7 @@ it('reads what is large into its place', async () => {
   assert(large.equals(into));
 });
 
-it('leaves to others what is no plain success, and connects anew', async () => {
+it('returns undefined and reconnects after a response that is not a well-formed 206', async () => {
   const odd = [
     `HTTP/1.1 404 Not Found\r\nContent-Length: 1\r\n\r\nx`,
     `HTTP/1.1 200 OK\r\nContent-Length: 1\r\n\r\nx`,
@@ -91,7 +91,7 @@ it('leaves to others what is no plain success, and connects anew', async () => {
   assert.deepEqual([await get(), await get(), connections], ['ab', 'ab', odd.length + 2]);
 });
 
-it('has nothing when the server ends the connection, is not there, or is given up', async () => {
+it('returns undefined if the request is aborted or the server is unreachable', async () => {
   answer = [`${HEAD}5\r\n\r\nab`];
   const controller = new AbortController();
   const into = Buffer.alloc(5, '.');

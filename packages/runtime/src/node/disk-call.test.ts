@@ -18,7 +18,7 @@ const CASES: readonly [errno: string, code: DiskErrorCode][] = [
 ];
 
 for (const [errno, code] of CASES) {
-  it(`tells ${errno} as ${code}, with what was tried, where, and the cause`, async () => {
+  it(`maps ${errno} to ${code} and includes the operation, path and cause`, async () => {
     const cause = Object.assign(new Error(errno), { code: errno });
     await assert.rejects(
       diskCall('/some/file', 'open', (done) => done(cause, undefined)),
@@ -32,7 +32,7 @@ for (const [errno, code] of CASES) {
   });
 }
 
-it('tells what is thrown at once like what comes later', () =>
+it('converts a synchronous exception into a DiskError', () =>
   assert.rejects(
     diskCall('a\0b', 'open', () => {
       throw new TypeError('a NUL in it');
@@ -40,7 +40,7 @@ it('tells what is thrown at once like what comes later', () =>
     (error) => error instanceof DiskError && error.code === 'OTHER' && /a NUL in it/.test(error.message),
   ));
 
-it('waits while too many files are open', async (context) => {
+it('retries after EMFILE and ENFILE', async (context) => {
   context.mock.timers.enable({ apis: ['setTimeout'] });
   const answers = ['EMFILE', 'ENFILE', undefined];
   const opened = diskCall<number>('/some/file', 'open', (done) => {

@@ -78,17 +78,17 @@ export function diskErrorCode(errno: string | undefined): DiskErrorCode {
 }
 
 const EXPLANATIONS: Readonly<Record<string, string>> = {
-  ENOENT: 'no such file or folder',
+  ENOENT: 'no such file or directory',
   ENOSPC: 'no space left on the device',
-  EDQUOT: 'the disk quota is used up',
-  EFBIG: 'the file would become larger than is allowed',
+  EDQUOT: 'disk quota exceeded',
+  EFBIG: 'file too large',
   EIO: 'the device reported an error',
   EROFS: 'the file system is read-only',
   EACCES: 'permission denied',
-  EPERM: 'not permitted',
-  ENOTDIR: 'a part of the path is not a folder',
-  EISDIR: 'it is a folder',
-  EEXIST: 'it exists already',
-  ENOTEMPTY: 'the folder is not empty',
+  EPERM: 'operation not permitted',
+  ENOTDIR: 'a component of the path is not a directory',
+  EISDIR: 'it is a directory',
+  EEXIST: 'it already exists',
+  ENOTEMPTY: 'the directory is not empty',
   EXDEV: 'the two paths are on different file systems',
 };

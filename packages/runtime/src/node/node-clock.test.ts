@@ -3,16 +3,16 @@ import { describe, it } from 'node:test';
 
 import { NodeClock } from './node-clock.ts';
 
-describe('the Node clock', () => {
+describe('NodeClock', () => {
   const clock = new NodeClock();
 
-  it('tells the time', () => {
+  it('returns wall-clock and monotonic time', () => {
     assert.ok(Math.abs(clock.now() - Date.now()) < 60_000);
     const before = clock.monotonic();
     assert.ok(clock.monotonic() >= before);
   });
 
-  it('runs timers and what is deferred, but not what was cancelled', async (t) => {
+  it('runs timers and deferred callbacks, but not cancelled timers', async (t) => {
     t.mock.timers.enable({ apis: ['setTimeout', 'setImmediate'] });
     const log: string[] = [];
     clock.setTimer(10, () => log.push('ten'));
@@ -24,7 +24,7 @@ describe('the Node clock', () => {
     assert.deepEqual(log, ['deferred', 'ten']);
   });
 
-  it('keeps waits that are longer than setTimeout can count', (t) => {
+  it('supports delays above the setTimeout limit', (t) => {
     t.mock.timers.enable({ apis: ['setTimeout'] });
     let fired = false;
     clock.setTimer(2 ** 31 + 1000, () => {

@@ -33,7 +33,7 @@ export class NodeDisk implements Disk {
   }
 
   async makeDirectory(path: string): Promise<void> {
-    await diskCall(path, 'create the folder', (done) => fs.mkdir(path, { recursive: true }, done));
+    await diskCall(path, 'create the directory', (done) => fs.mkdir(path, { recursive: true }, done));
   }
 
   async list(path: string): Promise<DiskEntry[]> {
@@ -45,7 +45,7 @@ export class NodeDisk implements Disk {
 
   async exists(path: string): Promise<boolean> {
     try {
-      await diskCall(path, 'look at', (done) => fs.stat(path, done));
+      await diskCall(path, 'stat', (done) => fs.stat(path, done));
       return true;
     } catch (error) {
       const errno = errnoOf((error as Error).cause);
@@ -57,7 +57,7 @@ export class NodeDisk implements Disk {
   }
 
   async fileSize(path: string): Promise<number> {
-    return (await diskCall<fs.Stats>(path, 'look at', (done) => fs.stat(path, done))).size;
+    return (await diskCall<fs.Stats>(path, 'stat', (done) => fs.stat(path, done))).size;
   }
 
   async rename(from: string, to: string): Promise<void> {
@@ -99,7 +99,7 @@ export class NodeDisk implements Disk {
   }
 
   async space(path: string): Promise<{ free: number; total: number }> {
-    const stats = await diskCall<fs.StatsFs>(path, 'tell the space of', (done) => fs.statfs(path, done));
+    const stats = await diskCall<fs.StatsFs>(path, 'get the free space of', (done) => fs.statfs(path, done));
     // `bavail` excludes the blocks reserved for the superuser.
     return { free: stats.bavail * stats.bsize, total: stats.blocks * stats.bsize };
   }

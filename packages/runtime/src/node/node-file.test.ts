@@ -35,11 +35,11 @@ function shortWrites(limit: number): Writev {
   };
 }
 
-describe('a write that the system cuts short', () => {
+describe('a short write', () => {
   const buffers = ['ab', '', 'cdefg', 'h', 'ijkl'].map((text) => Buffer.from(text));
 
   for (const limit of [1, 2, 3, 5, 8, 11, 100]) {
-    it(`is gone on with, after ${limit} bytes at a time`, async () => {
+    it(`continues until complete when writev accepts ${limit} bytes per call`, async () => {
       const content = await contentAfter(shortWrites(limit), async (file) => {
         await file.write(buffers, 0);
         await file.writeDurably(buffers, 12);
@@ -48,7 +48,7 @@ describe('a write that the system cuts short', () => {
     });
   }
 
-  it('by an interruption is made again', async () => {
+  it('is retried after EINTR and EAGAIN', async () => {
     const errors = ['EINTR', 'EAGAIN'];
     const content = await contentAfter(
       (fd, given, position, done) => {
@@ -64,7 +64,7 @@ describe('a write that the system cuts short', () => {
     assert.equal(content, 'abc');
   });
 
-  it('at nothing fails instead of going on for ever', () =>
+  it('fails instead of looping when writev writes 0 bytes', () =>
     assert.rejects(
       contentAfter(
         (_fd, _buffers, _position, done) => done(null, 0),
@@ -74,7 +74,7 @@ describe('a write that the system cuts short', () => {
     ));
 });
 
-it('hands a system call no more buffers than it takes', async () => {
+it('passes at most IOV_MAX buffers to each writev call', async () => {
   const counts: number[] = [];
   const content = await contentAfter(
     (fd, given, position, done) => {
@@ -87,7 +87,7 @@ it('hands a system call no more buffers than it takes', async () => {
   assert.equal(content.length, 2 * MAX_BUFFERS_PER_WRITE + 1);
 });
 
-it('gives a file its size back when it cannot be allocated', async () => {
+it('restores the file size when allocate runs out of space', async () => {
   let calls = 0;
   const content = await contentAfter(
     (fd, given, position, done) => {
@@ -118,7 +118,7 @@ it('reserves real blocks', { skip: process.platform === 'win32' }, async () => {
 });
 
 it(
-  'writes durably in one system call, of a descriptor that syncs',
+  'writes durably with one writev on an O_DSYNC descriptor',
   { skip: process.platform !== 'linux' },
   async () => {
     const flags: number[] = [];
@@ -137,7 +137,7 @@ it(
   },
 );
 
-it('keeps its descriptor until the last call on its way has come back', async () => {
+it('keeps the descriptor open until in-flight calls complete', async () => {
   const content = await contentAfter(
     (fd, given, position, done) => {
       setImmediate(() => setImmediate(() => fs.writev(fd, given, position, done)));
@@ -151,7 +151,7 @@ it('keeps its descriptor until the last call on its way has come back', async ()
   assert.equal(content, 'late');
 });
 
-it('cuts a large durable write into consecutive parts that are all of it, and leaves a small one whole', () => {
+it('splits a large durable write into consecutive parts and does not split a small one', () => {
   const MB = 1 << 20;
   for (const sizes of [
     [10],
@@ -186,7 +186,7 @@ it('cuts a large durable write into consecutive parts that are all of it, and le
   );
 });
 
-it('a durable write in parts fails when one part fails, once all of them have ended', async () => {
+it('reports a failed part only after all parts have finished', async () => {
   const path = join(folder, 'parts');
   let under = 0;
   const writev: Writev = (fd, given, position, done) => {

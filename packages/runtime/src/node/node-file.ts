@@ -205,7 +205,7 @@ export class NodeFile implements DiskFile {
   }
 
   async #fstat(): Promise<number> {
-    const stats = await diskCall<fs.Stats>(this.path, 'tell the size of', (done) => fs.fstat(this.#fd, done));
+    const stats = await diskCall<fs.Stats>(this.path, 'stat', (done) => fs.fstat(this.#fd, done));
     return stats.size;
   }
 
@@ -230,7 +230,7 @@ export class NodeFile implements DiskFile {
   }
 
   async #writeAll(fd: number, buffers: readonly Uint8Array[], position: number): Promise<void> {
-    assert(Number.isSafeInteger(position) && position >= 0, `position ${position} in ${this.path}`);
+    assert(Number.isSafeInteger(position) && position >= 0, `invalid position ${position} in ${this.path}`);
     let batch = writeBatch(buffers, 0, 0);
     let at = position;
     while (batch.byteLength > 0) {
@@ -240,7 +240,7 @@ export class NodeFile implements DiskFile {
         throw new DiskError(
           'IO',
           this.path,
-          `Cannot write ${this.path}: the system wrote nothing and gave no reason`,
+          `Cannot write ${this.path}: writev wrote 0 bytes without reporting an error`,
         );
       }
       at += written;

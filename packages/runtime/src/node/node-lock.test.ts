@@ -33,7 +33,7 @@ function holder(path: string): { child: ChildProcess; said: Promise<string> } {
   return { child, said };
 }
 
-describe('the lock between processes', () => {
+describe('the inter-process lock', () => {
   let folder = '';
   const children: ChildProcess[] = [];
   before(() => {
@@ -46,7 +46,7 @@ describe('the lock between processes', () => {
     fs.rmSync(folder, { recursive: true, force: true });
   });
 
-  it('goes to one of those that start at once, names it to others, and is free when it is killed', async () => {
+  it('is granted to one of several racing processes, names the holder, and is released on SIGKILL', async () => {
     const path = join(folder, 'lock');
     const disk = new NodeDisk();
     const holders = [holder(path), holder(path), holder(path)];

@@ -20,19 +20,19 @@ const runtime = {
 const credentials = { accessKeyId: 'id', secretAccessKey: 'secret' };
 const real = await testBucket('open', true);
 
-describe('a bucket of a real store', { skip: real.missing }, () => {
+describe('a bucket on a real S3 server', { skip: real.missing }, () => {
   after(() => real.drop());
   const open = (options: Partial<BucketOptions> = {}): Promise<ObjectStore> =>
     openBucket({ ...real.options, ...runtime, ...options });
 
-  it('is made when it is missing, by several at once too', async () => {
+  it('is created if missing, even by concurrent callers', async () => {
     const stores = await Promise.all([open(), open(), open()]);
     await stores[0].put('a', [Buffer.from('a')]);
     assert.deepEqual(await stores[2].list(''), [{ key: 'a', bytes: 1 }]);
     for (const store of stores) store.close();
   });
 
-  it('keeps what is written, whole and in parts, and only below its prefix', async () => {
+  it('stores objects under its prefix and reads them in full or by range', async () => {
     const store = await open({ bucket: `${real.options.bucket}/some/where` });
     const all = await open();
     const pieces = Array.from({ length: 300 }, (_, i) => Buffer.alloc(i * 100, i));
@@ -57,7 +57,7 @@ describe('a bucket of a real store', { skip: real.missing }, () => {
     for (const each of [store, all]) each.close();
   });
 
-  it('lists a part at a time, and removes thousands', async () => {
+  it('lists from a start key and deletes more than 1,000 keys', async () => {
     const store = await open({ bucket: `${real.options.bucket}/many` });
     const keys = Array.from({ length: 20 }, (_, i) => `k${String(i).padStart(4, '0')}`);
     await Promise.all(keys.map((key) => store.put(key, [Buffer.from(key)])));
@@ -72,7 +72,7 @@ describe('a bucket of a real store', { skip: real.missing }, () => {
     store.close();
   });
 
-  it('is closed to those with a wrong secret', async () => {
+  it('rejects a wrong secret key', async () => {
     const wrong = { ...real.options.credentials!, secretAccessKey: 'wrong' };
     await assert.rejects(open({ credentials: wrong }), {
       code: 'REFUSED',
@@ -97,7 +97,7 @@ describe('opening a bucket', () => {
     process.env = { ...environment };
   });
 
-  it('asks where the bucket is', async () => {
+  it('follows a redirect to the region of the bucket', async () => {
     server.answer = (_, number) =>
       number === 0
         ? s3Error(301, 'PermanentRedirect', { headers: { 'x-amz-bucket-region': 'eu-west-3' } })
@@ -111,26 +111,26 @@ describe('opening a bucket', () => {
     );
   });
 
-  it('says so when the bucket is missing and may not be made', async () => {
+  it('fails if the bucket is missing and cannot be created', async () => {
     server.answer = ({ method }) =>
       method === 'GET' ? s3Error(404, 'NoSuchBucket') : s3Error(403, 'AccessDenied');
     await assert.rejects(open(), {
       code: 'REFUSED',
       message:
-        /^Cannot use s3:\/\/bucket at 127.0.0.1:\d+: there is no such bucket, and it cannot be made: HTTP 403 AccessDenied/,
+        /^Cannot use s3:\/\/bucket at 127.0.0.1:\d+: there is no such bucket, and it cannot be created: HTTP 403 AccessDenied/,
     });
   });
 
-  it('makes none where there has to be one', async () => {
+  it('does not create a bucket that must already exist', async () => {
     server.answer = () => s3Error(404, 'NoSuchBucket');
-    await assert.rejects(open({ isInUse: true }), { code: 'REFUSED', message: /no such bucket.*name right/ });
+    await assert.rejects(open({ isInUse: true }), { code: 'REFUSED', message: /no such bucket.*Check the bucket name/ });
     assert.deepEqual(
       server.requests.map(({ method }) => method),
       ['GET'],
     );
   });
 
-  it('refuses what is no bucket, or no endpoint', async () => {
+  it('rejects an invalid bucket URL or endpoint', async () => {
     for (const bucket of [
       'bucket',
       's3://',
@@ -139,14 +139,14 @@ describe('opening a bucket', () => {
       's3://bucket//x',
       `s3://bucket/${'x'.repeat(101)}`,
     ])
-      await assert.rejects(open({ bucket }), { code: 'REFUSED', message: /names no bucket/ });
+      await assert.rejects(open({ bucket }), { code: 'REFUSED', message: /is not a valid bucket URL/ });
     await assert.rejects(open({ bucket: 's3://key:se/cret@bucket' }), {
-      message: /^s3:\/\/\.\.\.@bucket names no/,
+      message: /^s3:\/\/\.\.\.@bucket is not a valid/,
     });
-    await assert.rejects(open({ endpoint: 'localhost:9000' }), { code: 'REFUSED', message: /has the form/ });
+    await assert.rejects(open({ endpoint: 'localhost:9000' }), { code: 'REFUSED', message: /must have the form/ });
   });
 
-  it('takes endpoint, region and credentials from the environment, and says what is missing', async () => {
+  it('reads the endpoint, region and credentials from the environment and reports missing credentials', async () => {
     const home = mkdtempSync(join(tmpdir(), 'aws-'));
     const files = {
       AWS_SHARED_CREDENTIALS_FILE: join(home, 'credentials'),
@@ -169,7 +169,7 @@ describe('opening a bucket', () => {
     rmSync(home, { recursive: true });
   });
 
-  it('finds credentials that were renewed in their file', async () => {
+  it('reloads credentials that were rotated in the credentials file', async () => {
     const home = mkdtempSync(join(tmpdir(), 'aws-'));
     const file = join(home, 'credentials');
     const write = (id: string): void =>
@@ -202,7 +202,7 @@ describe('opening a bucket', () => {
     rmSync(home, { recursive: true });
   });
 
-  it('has the role of its container, and new credentials before the old ones end', async () => {
+  it('uses the container role and refreshes expired credentials', async () => {
     let given = 0;
     server.answer = ({ url }) => {
       if (!url.startsWith('/role')) return { status: 200, body: '<ListBucketResult/>' };

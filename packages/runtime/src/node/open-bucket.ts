@@ -70,12 +70,12 @@ function parseBucket(url: string, endpoint: string | undefined): S3Location & { 
   if (bucket === undefined || folder.length > MAX_PREFIX_LENGTH)
     throw new ObjectStoreError(
       'REFUSED',
-      `${withoutCredentials(url)} names no bucket: it has the form s3://name or s3://name/prefix, the name with small letters, digits, hyphens and dots`,
+      `${withoutCredentials(url)} is not a valid bucket URL. Use s3://name or s3://name/prefix. The ` + 'name may contain lowercase letters, digits, hyphens and dots.',
     );
   if (endpoint !== undefined && !/^https?:\/\/[^/@]+\/?$/.test(endpoint))
     throw new ObjectStoreError(
       'REFUSED',
-      'The endpoint of the object store (--s3-endpoint or AWS_ENDPOINT_URL) has the form https://host:port',
+      'The object storage endpoint (--s3-endpoint or AWS_ENDPOINT_URL) must have the form https://host:port',
     );
   const where = endpoint === undefined ? '' : ` at ${new URL(endpoint).host}`;
   const name = `s3://${bucket}${folder === '' ? '' : `/${folder}`}${where}`;
@@ -115,7 +115,7 @@ async function findOrMake(
     if (isInUse)
       throw new ObjectStoreError(
         'REFUSED',
-        `Cannot use ${name}: there is no such bucket, and a new one would not have the data that is looked for. Is the name right?`,
+        `Cannot use ${name}: there is no such bucket. It should already contain data, so it was not ` + 'created. Check the bucket name.',
       );
     // Another process may be creating the bucket concurrently.
     await make(requests, name, region).catch((refusal: unknown) =>
@@ -135,6 +135,6 @@ async function make(requests: S3Requests, name: string, region: string): Promise
       : `<CreateBucketConfiguration xmlns="http://s3.amazonaws.com/doc/2006-03-01/">${place}</CreateBucketConfiguration>`,
   );
   const headers = { 'content-length': String(body.length) };
-  const action = `use ${name}: there is no such bucket, and it cannot be made`;
+  const action = `use ${name}: there is no such bucket, and it cannot be created`;
   await requests.send({ action, method: 'PUT', headers, body: [body] }, buffer);
 }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { it } from 'node:test';
 
-it('the limit on open files is that of the process', { skip: process.platform === 'win32' }, () => {
+it('returns the file descriptor limit of the process', { skip: process.platform === 'win32' }, () => {
   const script = `import { openFileLimit } from '${new URL('open-file-limit.ts', import.meta.url).href}'; console.log(openFileLimit());`;
   const command = `ulimit -n 213 && exec "$0" --input-type=module -e "$1"`;
   assert.equal(execFileSync('sh', ['-c', command, process.execPath, script], { encoding: 'utf8' }), '213\n');

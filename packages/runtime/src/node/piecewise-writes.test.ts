@@ -22,7 +22,7 @@ function slowSocket() {
   return { socket, pieces, bytes: () => Buffer.concat(taken) };
 }
 
-test('a large answer leaves in pieces, in its order, and the connection ends behind it', async () => {
+test('sends a large response in ordered chunks and then closes the connection', async () => {
   const { socket, pieces, bytes } = slowSocket();
   const writes = new PiecewiseWrites(socket);
   const answers = [3, 300_000, 1, 0, 200_000, 7].map((size, index) => Buffer.alloc(size, index));
@@ -38,7 +38,7 @@ test('a large answer leaves in pieces, in its order, and the connection ends beh
   assert.equal(writes.unsent, 0);
 });
 
-test('when the connection breaks, who waits for his bytes to be free again is told', async () => {
+test('calls every onSent callback when the connection fails', async () => {
   const { socket } = slowSocket();
   const writes = new PiecewiseWrites(socket);
   let free = 0;

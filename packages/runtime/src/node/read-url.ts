@@ -9,12 +9,12 @@ const MAX_BYTES = 1024 * 1024;
 export async function readUrl(url: string): Promise<string> {
   if (url.startsWith('file:')) return await readFile(fileURLToPath(url), 'utf8');
   const response = await fetch(url, { signal: AbortSignal.timeout(LIMIT_MS) });
-  if (!response.ok || response.body === null) throw new Error(`it was answered ${response.status}`);
+  if (!response.ok || response.body === null) throw new Error(`the server responded with HTTP ${response.status}`);
   const chunks: Uint8Array[] = [];
   let bytes = 0;
   for await (const chunk of response.body) {
     bytes += chunk.length;
-    if (bytes > MAX_BYTES) throw new Error(`it has more than ${MAX_BYTES} bytes`);
+    if (bytes > MAX_BYTES) throw new Error(`the response exceeds ${MAX_BYTES} bytes`);
     chunks.push(chunk);
   }
   return Buffer.concat(chunks).toString('utf8');

@@ -29,7 +29,7 @@ class PatientClock extends SimulatedClock {
   }
 }
 
-describe('an S3 store', () => {
+describe('S3ObjectStore', () => {
   let server: ScriptedS3;
   let store: S3ObjectStore;
   const clock = new PatientClock();
@@ -43,7 +43,7 @@ describe('an S3 store', () => {
     await server.stop();
   });
 
-  it('sends the pieces one behind the other, with their checksum, on a connection that it uses again', async () => {
+  it('sends the concatenated buffers with a checksum and reuses the connection', async () => {
     const large = Buffer.alloc(3_000_000, 'x');
     for (const body of [
       [Buffer.from('one'), Buffer.alloc(0), Buffer.from('two')],
@@ -66,7 +66,7 @@ describe('an S3 store', () => {
     assert.equal(server.connections, 1);
   });
 
-  it('repeats what may be repeated, all of it', async () => {
+  it('resends the complete body on each retry', async () => {
     server.answer = (_, number) => (number < 2 ? s3Error(503, 'SlowDown') : { status: 200 });
     await store.put('a', [Buffer.from('one'), Buffer.from('two')]);
     assert.deepEqual(
@@ -75,7 +75,7 @@ describe('an S3 store', () => {
     );
   });
 
-  it('asks once for an object that must be new, and tells apart why it is not', async () => {
+  it('does not retry a conditional put and maps its errors', async () => {
     for (const [status, name, code] of [
       [412, 'PreconditionFailed', 'EXISTS'],
       [409, 'ConditionalRequestConflict', 'UNAVAILABLE'],
@@ -91,7 +91,7 @@ describe('an S3 store', () => {
     }
   });
 
-  it('gives up on a server that takes requests and never answers, or not to the end', async () => {
+  it('times out if the server sends no response or an incomplete one', async () => {
     const half: ScriptedAnswer = (response) =>
       response.writeHead(200, { 'content-length': 10 }).write('half');
     for (const answer of [undefined, half]) {
@@ -101,13 +101,13 @@ describe('an S3 store', () => {
       };
       await assert.rejects(store.get('a'), {
         code: 'UNAVAILABLE',
-        message: `Cannot read a from s3://bucket/prefix: no answer within ${LIMIT_MS} ms`,
+        message: `Cannot read a from s3://bucket/prefix: no response within ${LIMIT_MS} ms`,
       });
     }
-    assert.equal(server.requests.length, 6, 'three times each');
+    assert.equal(server.requests.length, 6, 'three attempts per request');
   });
 
-  it('does not take a part for the whole', async () => {
+  it('retries when the response is truncated', async () => {
     server.answer = (_, number) => (response) => {
       response.writeHead(200, { 'content-length': 5 });
       if (number === 0) response.write('ab', () => response.destroy());
@@ -117,7 +117,7 @@ describe('an S3 store', () => {
     assert.equal(server.requests.length, 2);
   });
 
-  it('asks for a range, and takes none behind the end for nothing', async () => {
+  it('reads a range and returns no bytes for a range past the end', async () => {
     server.answer = () => ({ status: 206, body: 'cd' });
     assert.equal(Buffer.from(await store.get('a', { start: 2, length: 2 })).toString(), 'cd');
     assert.equal(server.requests[0]!.headers.range, 'bytes=2-3');
@@ -128,7 +128,7 @@ describe('an S3 store', () => {
     assert.equal((await store.get('a', { start: 9, length: 2 })).length, 0);
   });
 
-  it('says that a part of the objects could not be removed', async () => {
+  it('handles per-key errors in a delete response', async () => {
     const answer = (code: string): string =>
       `<DeleteResult><Error><Key>prefix/b</Key><Code>${code}</Code><Message>no</Message></Error></DeleteResult>`;
     server.answer = () => ({ status: 200, body: answer('AccessDenied') });
@@ -144,7 +144,7 @@ describe('an S3 store', () => {
     assert.equal(server.requests.length, 3);
   });
 
-  it('is refused once, and tells no secret', async () => {
+  it('does not retry an authentication error or leak credentials', async () => {
     const details = '<AWSAccessKeyId>the-key-id</AWSAccessKeyId><StringToSign>AWS4 to sign</StringToSign>';
     server.answer = () => s3Error(403, 'SignatureDoesNotMatch', { details });
     await assert.rejects(store.put('a', [Buffer.from('x')]), (error) => {
@@ -157,7 +157,7 @@ describe('an S3 store', () => {
     assert.equal(server.requests.length, 1);
   });
 
-  it('goes by the clock of the store when that refuses ours', async () => {
+  it('signs with the time of the server after RequestTimeTooSkewed', async () => {
     const theirs = new Date('2031-05-06T07:08:09Z');
     server.answer = ({ headers }) =>
       headers['x-amz-date'] === '20310506T070809Z'
@@ -168,17 +168,17 @@ describe('an S3 store', () => {
     assert.equal(server.requests.length, 3);
   });
 
-  it('says that no TLS is spoken where it should be', async () => {
+  it('suggests http:// when the endpoint does not support TLS', async () => {
     const secure = storeAt(server.endpoint.replace('http:', 'https:'), clock);
     await assert.rejects(secure.get('a'), {
       code: 'UNAVAILABLE',
       message:
-        'Cannot read a from s3://bucket/prefix: no TLS is spoken there. Is it http:// and not https://?',
+        'Cannot read a from s3://bucket/prefix: the endpoint does not support TLS. Check whether it ' + 'should be http:// instead of https://.',
     });
     secure.close();
   });
 
-  it('is unavailable where nobody listens, or a proxy answers', async () => {
+  it('reports UNAVAILABLE for a proxy error or a closed port', async () => {
     server.answer = () => ({
       status: 502,
       headers: { 'content-type': 'text/html' },

@@ -155,6 +155,6 @@ async function readWhole(answer: IncomingMessage, into?: Uint8Array): Promise<Ui
   if (told === undefined) return bytes.subarray(0, at);
   // Node reports a truncated response as an error. This check catches a wrong Content-Length.
   if (at !== bytes.length)
-    throw new ObjectStoreError('UNAVAILABLE', `the answer ended after ${at} of ${bytes.length} bytes`);
+    throw new ObjectStoreError('UNAVAILABLE', `the response ended after ${at} of ${bytes.length} bytes`);
   return bytes;
 }

@@ -94,7 +94,7 @@ export class S3Requests {
    * @throws ObjectStoreError, which is an S3Error if the server responded
    */
   send<T>(request: S3Request, read: (answer: IncomingMessage) => Promise<T>): Promise<T> {
-    return this.#attempts(request, (action, signal) => this.#ask(request, action, signal, read));
+    return this.#retry(request, (action, signal) => this.#ask(request, action, signal, read));
   }
 
   /**
@@ -105,7 +105,7 @@ export class S3Requests {
     into: Uint8Array,
     read: (answer: IncomingMessage) => Promise<Uint8Array>,
   ): Promise<Uint8Array> {
-    return this.#attempts(request, async (action, signal) => {
+    return this.#retry(request, async (action, signal) => {
       const { path, headers } = await this.#signed(request);
       const lines = Object.entries(headers).map(([name, value]) => `${name}: ${value}`);
       const head = [`GET ${path} HTTP/1.1`, ...lines].join('\r\n');
@@ -113,7 +113,7 @@ export class S3Requests {
     });
   }
 
-  #attempts<T>(request: S3Request, work: (action: string, signal: AbortSignal) => Promise<T>): Promise<T> {
+  #retry<T>(request: S3Request, work: (action: string, signal: AbortSignal) => Promise<T>): Promise<T> {
     const { clock, random, timeLimitMs = DEFAULT_TIME_LIMIT_MS } = this.#options;
     const action = `Cannot ${request.action}`;
     const limits = {
@@ -211,7 +211,7 @@ function hostOf({ hostname }: URL): string {
 /** Describes a network error. */
 function reasonOf({ code, message }: NodeJS.ErrnoException): string {
   // The OpenSSL message for this case only refers to OpenSSL source files.
-  if (code === 'EPROTO') return 'no TLS is spoken there. Is it http:// and not https://?';
+  if (code === 'EPROTO') return 'the endpoint does not support TLS. Check whether it should be http:// instead of https://.';
   // The error has no message if several addresses were tried.
   return message === '' ? String(code) : message;
 }

@@ -60,10 +60,10 @@ function keyUpdates(first: Buffer, count: number): Buffer {
   return Buffer.concat(records.flat());
 }
 
-test('what cannot be decrypted ends the connection, and is not kept', options, async () => {
+test('closes the connection on data that cannot be decrypted', options, async () => {
   assert.match(await endOf(() => Buffer.alloc(1000, 23)), /SSL/);
 });
 
-test('who changes his keys over and over is sent away', options, async () => {
-  assert.match(await endOf((secret) => keyUpdates(secret, 500)), /changes the keys/);
+test('closes the connection on a KeyUpdate flood', options, async () => {
+  assert.match(await endOf((secret) => keyUpdates(secret, 500)), /too many TLS key updates/);
 });

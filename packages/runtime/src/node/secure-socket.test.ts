@@ -26,7 +26,7 @@ async function greeted(
   const listener = await new NodeNetwork().listen(
     { host: '127.0.0.1', port: 0 },
     (connection) => {
-      assert.equal(connection.secured, undefined, 'it is told of before the handshake');
+      assert.equal(connection.secured, undefined, 'accept must run before the handshake');
       accepted.push(connection);
       return {
         data: () =>
@@ -60,7 +60,7 @@ async function greeted(
   }
 }
 
-test('a secured listener knows its client by the certificate that it asked for', options, async () => {
+test('a TLS listener exposes the client certificate only if it requested one', options, async () => {
   const client = authority!.sign('/CN=client');
   assert.equal(await greeted('none', client), 'nobody');
   assert.equal(await greeted('requested', {}), 'nobody');
@@ -70,7 +70,7 @@ test('a secured listener knows its client by the certificate that it asked for',
 });
 
 test(
-  'without the certificate that is required, with one of a stranger, or one that is over, nothing is served',
+  'rejects a client certificate that is missing, untrusted or expired',
   options,
   async () => {
     const stranger = testAuthority('stranger')!.sign('/CN=client');
@@ -82,7 +82,7 @@ test(
     assert.match(
       await greeted('required', own, testAuthority('next')!.cert),
       /^closed/,
-      'not trusted any more',
+      'the CA is no longer trusted',
     );
   },
 );
@@ -136,7 +136,7 @@ function cutCertificate(bytes: Buffer): Buffer {
   return cut;
 }
 
-test('what was overheard lets nobody in, nor does a certificate that is cut short', options, async () => {
+test('rejects a replayed handshake and a truncated certificate', options, async () => {
   const context = createSecureContext({ ...authority!.sign('/CN=server'), ca: authority!.cert });
   let served = 0;
   const listener = await new NodeNetwork().listen(
@@ -168,10 +168,10 @@ test('what was overheard lets nobody in, nor does a certificate that is cut shor
   }
 });
 
-test('who speaks no TLS is told so by an alert, as Kafka does', options, async () => {
+test('sends a TLS alert to a plaintext client, as Kafka does', options, async () => {
   const context = createSecureContext(authority!.sign('/CN=server'));
   const network = new NodeNetwork();
-  const silent = { data: () => assert.fail('nothing was secured'), drain: () => {}, closed: () => {} };
+  const silent = { data: () => assert.fail('no data may be delivered without a handshake'), drain: () => {}, closed: () => {} };
   const listener = await network.listen({ host: '127.0.0.1', port: 0 }, () => silent, {
     context: () => context,
     clientAuth: 'none',

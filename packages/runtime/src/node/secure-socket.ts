@@ -60,7 +60,7 @@ function limitKeyUpdates(socket: tls.TLSSocket, connection: NodeConnection): voi
   socket.on('keylog', () => {
     keys += 1;
     if (keys > FREE_KEYS + (socket.bytesRead + socket.bytesWritten) / BYTES_OF_KEY)
-      connection.destroy(new Error('the client changes the keys of TLS over and over'));
+      connection.destroy(new Error('the client sent too many TLS key updates'));
   });
   handleOf(socket)?.enableKeylogCallback?.();
 }

@@ -3,8 +3,8 @@ import { describe, it } from 'node:test';
 
 import { SeededRandom } from './seeded-random.ts';
 
-describe('the seeded random', () => {
-  it('gives the numbers it always gave', () => {
+describe('SeededRandom', () => {
+  it('produces the pinned sequence for a fixed seed', () => {
     const random = new SeededRandom(42);
     assert.deepEqual(
       [random.next(), random.next(), random.integer(1000), random.fork().next(), [...random.bytes(4)]],
@@ -12,14 +12,14 @@ describe('the seeded random', () => {
     );
   });
 
-  it('differs from seed to seed, above 32 bits too', () => {
+  it('produces different values for different seeds, including seeds above 32 bits', () => {
     const seeds = [0, 1, 2, 2 ** 32, 2 ** 32 + 1, Number.MAX_SAFE_INTEGER];
     assert.equal(new Set(seeds.map((seed) => new SeededRandom(seed).next())).size, seeds.length);
     assert.throws(() => new SeededRandom(-1), /seed/);
     assert.throws(() => new SeededRandom(0.5), /seed/);
   });
 
-  it('spreads evenly over any bound', () => {
+  it('is uniformly distributed for any bound', () => {
     const random = new SeededRandom(7);
     for (const bound of [1, 2, 3, 10, 100]) {
       const counts = new Array<number>(bound).fill(0);
@@ -36,7 +36,7 @@ describe('the seeded random', () => {
     assert.throws(() => random.integer(2 ** 32 + 1), /bound/);
   });
 
-  it('takes chances as often as told', () => {
+  it('returns true from chance() with the given probability', () => {
     const random = new SeededRandom(7);
     const hits = (probability: number): number =>
       Array.from({ length: 1000 }, () => random.chance(probability)).filter(Boolean).length;

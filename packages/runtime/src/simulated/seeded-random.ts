@@ -21,7 +21,7 @@ export class SeededRandom implements Random {
 
   /** @param seed a non-negative safe integer */
   constructor(seed: number) {
-    assert(Number.isSafeInteger(seed) && seed >= 0, `seed ${seed} is not a safe integer from 0 on`);
+    assert(Number.isSafeInteger(seed) && seed >= 0, `seed ${seed} is not a non-negative safe integer`);
     this.#a = seed >>> 0;
     this.#b = Math.floor(seed / TWO_TO_32);
     this.#c = 0x9e3779b9;

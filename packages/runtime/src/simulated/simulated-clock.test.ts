@@ -5,8 +5,8 @@ import fc from 'fast-check';
 
 import { SimulatedClock } from './simulated-clock.ts';
 
-describe('the simulated clock', () => {
-  it('stands still until moved', () => {
+describe('SimulatedClock', () => {
+  it('changes only on advance() and jump()', () => {
     const clock = new SimulatedClock({ startMs: 1000 });
     assert.deepEqual([clock.now(), clock.monotonic()], [1000, 0]);
     clock.advance(2.5);
@@ -15,7 +15,7 @@ describe('the simulated clock', () => {
     assert.deepEqual([clock.now(), clock.monotonic()], [502, 2.5]);
   });
 
-  it('runs timers by due time, then creation, each at its time, and what is deferred behind them', () => {
+  it('runs timers by due time and creation order, followed by deferred callbacks', () => {
     const clock = new SimulatedClock();
     const log: string[] = [];
     const note = (name: string) => () => log.push(`${name}@${clock.monotonic()}`);
@@ -31,7 +31,7 @@ describe('the simulated clock', () => {
     assert.equal(clock.nextDue, 6);
   });
 
-  it('runs what callbacks add, in the same advance when it becomes due in it', () => {
+  it('runs callbacks that are added and become due during an advance', () => {
     const clock = new SimulatedClock();
     const log: string[] = [];
     clock.setTimer(1, () => {
@@ -45,7 +45,7 @@ describe('the simulated clock', () => {
     assert.equal(clock.pending, 0);
   });
 
-  it('forgets cancelled timers, whenever they are cancelled', () => {
+  it('does not run cancelled timers', () => {
     const clock = new SimulatedClock();
     const log: string[] = [];
     const timer = clock.setTimer(2, () => log.push('cancelled'));
@@ -59,7 +59,7 @@ describe('the simulated clock', () => {
     assert.deepEqual(log, []);
   });
 
-  it('lets the timers of one process die alone', () => {
+  it('drops only the timers of a killed process', () => {
     const clock = new SimulatedClock();
     const one = clock.forProcess();
     const other = clock.forProcess();
@@ -73,7 +73,7 @@ describe('the simulated clock', () => {
     assert.deepEqual([one.now(), one.monotonic()], [clock.now(), clock.monotonic()]);
   });
 
-  it('keeps the order of a sorted list', () =>
+  it('runs timers in the same order as a sorted list', () =>
     fc.assert(
       fc.property(fc.array(fc.record({ delay: fc.nat(20), cancelled: fc.boolean() })), (timers) => {
         const clock = new SimulatedClock();
@@ -91,7 +91,7 @@ describe('the simulated clock', () => {
     ));
 });
 
-it('a positive delay moves the time, however small: who waits for a deadline gets there', () => {
+it('advances time for an arbitrarily small positive delay', () => {
   const clock = new SimulatedClock();
   clock.advance(8802.56);
   const deadline = clock.monotonic() + 1.8e-12;

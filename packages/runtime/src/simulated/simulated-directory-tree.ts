@@ -70,7 +70,7 @@ export class SimulatedDirectoryTree {
       throw notFound(path, action);
     }
     if (node.kind !== 'directory') {
-      throw new DiskError('OTHER', path, `Cannot ${action} ${path}: it is not a folder`);
+      throw new DiskError('OTHER', path, `Cannot ${action} ${path}: it is not a directory`);
     }
     return node;
   }
@@ -90,7 +90,7 @@ export class SimulatedDirectoryTree {
         node = newDirectory();
         this.#change(directory, [{ directory, name, node }]);
       } else if (node.kind === 'file') {
-        throw new DiskError('OTHER', path, `Cannot create the folder ${path}: ${name} is a file`);
+        throw new DiskError('OTHER', path, `Cannot create the directory ${path}: ${name} is a file`);
       }
       directory = node;
     }
@@ -117,14 +117,14 @@ export class SimulatedDirectoryTree {
       throw new DiskError(
         'OTHER',
         from,
-        `Cannot ${action} ${from}: a folder or another kind of file is there`,
+        `Cannot ${action} ${from}: the target is a non-empty directory or has a different type`,
       );
     }
     if (node.kind === 'directory' && isWithin(target.directory, node)) {
       throw new DiskError(
         'OTHER',
         from,
-        `Cannot ${action} ${from}: the new place is inside the folder itself`,
+        `Cannot ${action} ${from}: the target is inside the source directory`,
       );
     }
     this.#change(target.directory, [
@@ -141,7 +141,7 @@ export class SimulatedDirectoryTree {
     }
     const target = this.#place(to, action);
     if (node.kind === 'directory' || target.node !== undefined) {
-      throw new DiskError('OTHER', from, `Cannot ${action} ${from}: it is a folder, or the name is taken`);
+      throw new DiskError('OTHER', from, `Cannot ${action} ${from}: the source is a directory or the target exists`);
     }
     this.#change(target.directory, [{ directory: target.directory, name: target.name, node }]);
   }
@@ -153,7 +153,7 @@ export class SimulatedDirectoryTree {
       return;
     }
     if (node.kind === 'directory') {
-      throw new DiskError('OTHER', path, `Cannot remove ${path}: it is a folder`);
+      throw new DiskError('OTHER', path, `Cannot remove ${path}: it is a directory`);
     }
     const { directory, name } = this.#place(path, 'remove');
     this.#change(directory, [{ directory, name, node: undefined }]);
@@ -243,7 +243,7 @@ export class SimulatedDirectoryTree {
     const names = namesOf(path);
     const name = names.pop();
     if (name === undefined) {
-      throw new DiskError('OTHER', path, `Cannot ${action} ${path}: it is the root folder`);
+      throw new DiskError('OTHER', path, `Cannot ${action} ${path}: it is the root directory`);
     }
     const directory = this.directory(`/${names.join('/')}`, action);
     return { directory, name, node: directory.entries.get(name) };
@@ -324,7 +324,7 @@ function isWithin(directory: DirectoryNode, ancestor: DirectoryNode): boolean {
 }
 
 function notFound(path: string, action: string): DiskError {
-  return new DiskError('NOT_FOUND', path, `Cannot ${action} ${path}: no such file or folder (simulated)`);
+  return new DiskError('NOT_FOUND', path, `Cannot ${action} ${path}: no such file or directory (simulated)`);
 }
 
 /** Splits a path into its components. Relative paths start at the root. */

@@ -14,7 +14,7 @@ import { SimulatedScheduler, settle } from './simulated-scheduler.ts';
 const SEEDS = Array.from({ length: 300 }, (_, seed) => seed);
 
 describe('a power cut', () => {
-  it('keeps, loses, tears and reorders what was written and not synced', async () => {
+  it('may keep, lose, tear or reorder unsynced writes', async () => {
     const outcomes = await outcomesOf(async (disk) => {
       const file = await synced(disk, '/f', fill(1, 2 * SECTOR_BYTES));
       await file.write([fill(2, 2 * SECTOR_BYTES)], 0);
@@ -30,7 +30,7 @@ describe('a power cut', () => {
     ]);
   });
 
-  it('never shows in one sector a newer write without the older ones', async () => {
+  it('preserves the order of writes within a sector', async () => {
     const outcomes = await outcomesOf(async (disk) => {
       const file = await synced(disk, '/f', fill(0, 20));
       await file.write([fill(1, 10)], 0);
@@ -52,7 +52,7 @@ describe('a power cut', () => {
     ]);
   });
 
-  it('may take a change of size, or leave it without the bytes', async () => {
+  it('may undo a size change, or keep the size without the data', async () => {
     const appended = await outcomesOf(async (disk) => {
       const file = await synced(disk, '/f', fill(1, 512));
       await file.write([fill(2, 512)], 512);
@@ -67,7 +67,7 @@ describe('a power cut', () => {
     assert.deepEqual(truncated, ['1*100', '1*100 0*412 0*88', '1*512 1*512']);
   });
 
-  it('takes nothing that a sync covered, and anything that was written while it ran', async () => {
+  it('preserves synced writes, but may lose writes made during the sync', async () => {
     const outcomes = new Set<string>();
     for (const seed of SEEDS) {
       const scheduler = SimulatedScheduler.fromSeed(seed);
@@ -87,7 +87,7 @@ describe('a power cut', () => {
     assert.deepEqual([...outcomes].sort(), ['1*512 0*512', '1*512 2*512']);
   });
 
-  it('takes nothing that was written durably, but what was written without sync elsewhere', async () => {
+  it('preserves a durable write, but may lose unsynced writes to other sectors', async () => {
     const outcomes = await outcomesOf(async (disk) => {
       const file = await synced(disk, '/f', fill(0, 3 * 512));
       await file.write([fill(1, 3 * 512)], 0);
@@ -101,7 +101,7 @@ describe('a power cut', () => {
     ]);
   });
 
-  it('leaves a durable append its size', async () => {
+  it('preserves the file size after a durable append', async () => {
     const outcomes = await outcomesOf(async (disk) => {
       const file = await synced(disk, '/f', fill(1, 1024));
       await file.truncate(100);
@@ -110,7 +110,7 @@ describe('a power cut', () => {
     assert.deepEqual(outcomes, ['1*100 0*412 0*88 2*100']);
   });
 
-  it('may take a created file, or leave it without its bytes, until both are synced', async () => {
+  it('may lose a new file or its content unless both the file and its directory are synced', async () => {
     const create = async (disk: Disk): Promise<DiskFile> => {
       const file = await disk.open('/f', { mode: 'create' });
       await file.write([fill(1, 512)], 0);
@@ -140,7 +140,7 @@ describe('a power cut', () => {
     assert.deepEqual(outcomes, ['1*512, 2*512', '2*512, missing']);
   });
 
-  it('leaves any subset of what was done in a folder, but what was done with one name in its order', async () => {
+  it('keeps any subset of directory operations, in order for each name', async () => {
     const outcomes = await outcomesOf(
       async (disk) => {
         await disk.makeDirectory('/d');
@@ -160,7 +160,7 @@ describe('a power cut', () => {
     assert.deepEqual(outcomes, [...kept, ...kept.map((names) => `${names} other=`)].sort());
   });
 
-  it('leaves a file that moves between folders in one of them, and there once the new folder is synced', async () => {
+  it('leaves a moved file in exactly one directory, which is the target once that is synced', async () => {
     const move = async (disk: Disk): Promise<void> => {
       await disk.makeDirectory('/from');
       await disk.makeDirectory('/to');
@@ -178,7 +178,7 @@ describe('a power cut', () => {
     assert.deepEqual(await outcomesOf(moveAndSync, look), ['missing, 1*512']);
   });
 
-  it('takes a folder with all that is in it, until its parent is synced', async () => {
+  it('may lose a directory and its contents unless its parent is synced', async () => {
     const outcomes = await outcomesOf(async (disk) => {
       await disk.makeDirectory('/d');
       await synced(disk, '/d/f', fill(1, 512));
@@ -186,7 +186,7 @@ describe('a power cut', () => {
     assert.deepEqual(outcomes, ['1*512', 'missing']);
   });
 
-  it('may bring a removed file back', async () => {
+  it('may restore a removed file', async () => {
     const outcomes = await outcomesOf(async (disk) => {
       await synced(disk, '/f', fill(1, 512));
       await disk.remove('/f');
@@ -194,7 +194,7 @@ describe('a power cut', () => {
     assert.deepEqual(outcomes, ['1*512', 'missing']);
   });
 
-  it('may leave a part, up to any byte, of a write that was on its way', async () => {
+  it('may keep any prefix of an in-flight write', async () => {
     const outcomes = new Set<string>();
     for (const seed of SEEDS) {
       const scheduler = SimulatedScheduler.fromSeed(seed);
@@ -209,7 +209,7 @@ describe('a power cut', () => {
     assert.deepEqual([...outcomes].sort(), ['0*4', '1*1 0*3', '1*2 0*2', '1*3 0*1', '1*4']);
   });
 
-  it('never settles what the dead process waits for, and undoes what it does later', async () => {
+  it('never settles the pending calls of the dead process and ignores its later calls', async () => {
     const disk = new SimulatedDisk();
     const file = await synced(disk, '/f', fill(1, 4));
     const settled: string[] = [];
@@ -225,7 +225,7 @@ describe('a power cut', () => {
     assert.deepEqual(settled, []);
   });
 
-  it('gives the same for the same seed', async () => {
+  it('is deterministic for a given seed', async () => {
     const run = async (): Promise<string> =>
       (
         await Promise.all(
@@ -244,7 +244,7 @@ describe('a power cut', () => {
     assert.equal(await run(), await run());
   });
 
-  it('never takes back what was synced, whatever was done before and after', () =>
+  it('never loses synced data in any sequence of operations', () =>
     fc.assert(
       fc.asyncProperty(fc.nat(), fc.array(step(), { maxLength: 30 }), async (seed, steps) => {
         let disk = new SimulatedDisk({ random: new SeededRandom(seed) });
@@ -259,7 +259,7 @@ describe('a power cut', () => {
             disk = disk.restart();
             file = await disk.open('/f', { mode: 'write' });
             const left = await bytesOf(file);
-            assert.ok(sizes.has(left.length), `size ${left.length} is none of ${[...sizes].join()}`);
+            assert.ok(sizes.has(left.length), `size ${left.length} is not one of ${[...sizes].join()}`);
             left.forEach((byte, index) => {
               assert.ok(
                 possible[index]?.has(byte),

@@ -11,8 +11,8 @@ import { SimulatedScheduler } from './simulated-scheduler.ts';
 
 const SEEDS = Array.from({ length: 100 }, (_, seed) => seed);
 
-describe('the death of the process', () => {
-  it('keeps all that was written, but as unsynced as it was', async () => {
+describe('a process crash', () => {
+  it('keeps written data without syncing it', async () => {
     const afterPowerCut = new Set<string>();
     for (const seed of SEEDS) {
       const first = seeded(seed);
@@ -30,7 +30,7 @@ describe('the death of the process', () => {
     assert.deepEqual([...afterPowerCut].sort(), ['new!', 'old!']);
   });
 
-  it('frees the locks, which were held until then', async () => {
+  it('releases the locks', async () => {
     const disk = new SimulatedDisk();
     await disk.lock('/lock');
     await rejects(disk.lock('/lock'), 'LOCKED');
@@ -41,7 +41,7 @@ describe('the death of the process', () => {
     assert.equal(await again.exists('/lock.owner'), false);
   });
 
-  it('leaves a part of a write that was on its way', async () => {
+  it('may apply a prefix of an in-flight write', async () => {
     const outcomes = new Set<string>();
     for (const seed of SEEDS) {
       const scheduler = SimulatedScheduler.fromSeed(seed);
@@ -54,7 +54,7 @@ describe('the death of the process', () => {
     assert.deepEqual([...outcomes].sort(), ['aaa', 'baa', 'bba', 'bbb']);
   });
 
-  it('can be followed by a power cut before anything restarts', async () => {
+  it('can be followed by a power cut before the restart', async () => {
     const disk = new SimulatedDisk();
     const file = await create(disk, '/f', 'synced');
     await file.sync();
@@ -66,7 +66,7 @@ describe('the death of the process', () => {
 });
 
 describe('a failed sync', () => {
-  it('may lose the bytes, still show them, and is not made good by the next one', async () => {
+  it('may lose data that reads still return, even if the next sync succeeds', async () => {
     const outcomes = new Set<string>();
     for (const seed of SEEDS) {
       const disk = seeded(seed);
@@ -88,7 +88,7 @@ describe('a failed sync', () => {
     ]);
   });
 
-  it('fails a durable write too', async () => {
+  it('also fails a durable write', async () => {
     const disk = new SimulatedDisk();
     const file = await create(disk, '/f', 'old!');
     disk.faults.fail({ operation: 'sync', after: 1, times: 2 });
@@ -100,7 +100,7 @@ describe('a failed sync', () => {
 });
 
 describe('a failed call', () => {
-  it('comes by order: on a path, after some that pass, so many times, with a code', async () => {
+  it('can be scheduled by path, position, count and error code', async () => {
     const disk = new SimulatedDisk();
     const file = await create(disk, '/wal/1', 'x');
     const other = await create(disk, '/other', 'x');
@@ -122,7 +122,7 @@ describe('a failed call', () => {
     assert.equal(await file.size(), 1);
   });
 
-  it('comes at a rate', async () => {
+  it('can occur at a given rate', async () => {
     const disk = seeded(1);
     const file = await create(disk, '/f', 'x');
     disk.faults.setRates({ read: 0.25 });
@@ -133,7 +133,7 @@ describe('a failed call', () => {
     assert.ok(failed > 60 && failed < 140, `${failed} of 400`);
   });
 
-  it('of a write leaves a part of it', async () => {
+  it('may apply a prefix of a write', async () => {
     const outcomes = new Set<string>();
     for (const seed of SEEDS) {
       const disk = seeded(seed);
@@ -147,7 +147,7 @@ describe('a failed call', () => {
 });
 
 describe('a full disk', () => {
-  it('refuses what grows a file, perhaps after a part, and takes what overwrites', async () => {
+  it('rejects writes that grow a file, possibly after a prefix, and accepts overwrites', async () => {
     const outcomes = new Set<string>();
     for (const seed of SEEDS) {
       const disk = seeded(seed);
@@ -162,7 +162,7 @@ describe('a full disk', () => {
     assert.deepEqual([...outcomes].sort(), ['aaaa', 'aaab', 'aaabb', 'aaabbb']);
   });
 
-  it('has room for what was allocated, and again when files are gone', async () => {
+  it('accepts writes to preallocated space and frees space when a removed file is closed', async () => {
     const disk = new SimulatedDisk({ capacity: 10 });
     const file = await create(disk, '/f', '');
     await file.allocate(10);
@@ -179,7 +179,7 @@ describe('a full disk', () => {
 });
 
 describe('a flipped bit', () => {
-  it('is one, somewhere in the files asked for, and stays', async () => {
+  it('changes one bit in the selected range permanently', async () => {
     const positions = new Set<number>();
     for (const seed of SEEDS) {
       const disk = seeded(seed);
@@ -203,7 +203,7 @@ describe('a flipped bit', () => {
 });
 
 describe('a slow disk', () => {
-  it('takes its time, by operation and factor', async () => {
+  it('applies the configured latency and slowdown factor', async () => {
     const scheduler = SimulatedScheduler.fromSeed(1);
     const disk = new SimulatedDisk({ scheduler });
     const file = await scheduler.run(create(disk, '/f', 'x'));
@@ -216,7 +216,7 @@ describe('a slow disk', () => {
     assert.equal(scheduler.clock.monotonic() - before, 22);
   });
 
-  it('completes what is asked at once in an order of its own, the same for the same seed', async () => {
+  it('completes concurrent operations in an order that depends only on the seed', async () => {
     const order = async (seed: number): Promise<string> => {
       const scheduler = SimulatedScheduler.fromSeed(seed);
       const disk = new SimulatedDisk({ scheduler });

@@ -104,20 +104,20 @@ export class SimulatedDisk implements Disk {
     assert.equal(
       this.#machine.boot,
       this.#boot + 1,
-      'the disk has been restarted: cut the power of the new one',
+      'the disk has been restarted; call powerCut() on the new instance',
     );
     this.#machine.powerCut();
   }
 
   /** Simulates a process crash while the machine keeps running. */
   processCrash(): void {
-    assert.equal(this.#machine.boot, this.#boot, 'the process is dead already');
+    assert.equal(this.#machine.boot, this.#boot, 'the process has already crashed');
     this.#machine.endProcess();
   }
 
   /** Returns the disk for the next process. Call it after `powerCut` or `processCrash`. */
   restart(): SimulatedDisk {
-    assert.equal(this.#machine.boot, this.#boot + 1, 'restart comes once, after a power cut or crash');
+    assert.equal(this.#machine.boot, this.#boot + 1, 'restart() must be called once, after a power cut or crash');
     return new SimulatedDisk({}, this.#machine);
   }
 
@@ -162,7 +162,7 @@ export class SimulatedDisk implements Disk {
   }
 
   makeDirectory(path: string): Promise<void> {
-    return this.#metadata(path, 'create the folder', () => this.#machine.tree.makeDirectory(path));
+    return this.#metadata(path, 'create the directory', () => this.#machine.tree.makeDirectory(path));
   }
 
   list(path: string): Promise<DiskEntry[]> {
@@ -170,11 +170,11 @@ export class SimulatedDisk implements Disk {
   }
 
   exists(path: string): Promise<boolean> {
-    return this.#metadata(path, 'look at', () => this.#machine.tree.find(path) !== undefined);
+    return this.#metadata(path, 'stat', () => this.#machine.tree.find(path) !== undefined);
   }
 
   fileSize(path: string): Promise<number> {
-    return this.#metadata(path, 'look at', () => this.#fileAt(path, false).content.size);
+    return this.#metadata(path, 'stat', () => this.#fileAt(path, false).content.size);
   }
 
   rename(from: string, to: string): Promise<void> {
@@ -201,7 +201,7 @@ export class SimulatedDisk implements Disk {
   }
 
   space(path: string): Promise<{ free: number; total: number }> {
-    return this.#metadata(path, 'tell the space of', () => ({
+    return this.#metadata(path, 'get the free space of', () => ({
       free: this.#machine.free,
       total: this.#machine.capacity,
     }));
@@ -266,10 +266,10 @@ export class SimulatedDisk implements Disk {
       this.#machine.watch(node);
     }
     if (node === undefined) {
-      throw new DiskError('NOT_FOUND', path, `Cannot open ${path}: no such file or folder (simulated)`);
+      throw new DiskError('NOT_FOUND', path, `Cannot open ${path}: no such file or directory (simulated)`);
     }
     if (node.kind === 'directory') {
-      throw new DiskError('OTHER', path, `Cannot open ${path}: it is a folder`);
+      throw new DiskError('OTHER', path, `Cannot open ${path}: it is a directory`);
     }
     return node;
   }

@@ -86,8 +86,8 @@ export class SimulatedFile implements DiskFile {
   }
 
   size(): Promise<number> {
-    return this.#use('metadata', 'tell the size of', () => {
-      this.#machine.checkFault('metadata', this.path, 'tell the size of');
+    return this.#use('metadata', 'stat', () => {
+      this.#machine.checkFault('metadata', this.path, 'stat');
       return this.#node.content.size;
     });
   }
@@ -114,7 +114,7 @@ export class SimulatedFile implements DiskFile {
     position: number,
     afterwards: (written: number) => void,
   ): Promise<void> {
-    assert(Number.isSafeInteger(position) && position >= 0, `position ${position} in ${this.path}`);
+    assert(Number.isSafeInteger(position) && position >= 0, `invalid position ${position} in ${this.path}`);
     const bytes = (): Uint8Array => Buffer.concat(buffers);
     const write: WriteInFlight = {
       bytes,
@@ -174,7 +174,7 @@ export class SimulatedFile implements DiskFile {
 
   #checkWritable(action: string): void {
     if (!this.#writable) {
-      throw new DiskError('OTHER', this.path, `Cannot ${action} ${this.path}: it was opened for reading`);
+      throw new DiskError('OTHER', this.path, `Cannot ${action} ${this.path}: the file is open read-only`);
     }
   }
 

@@ -50,8 +50,8 @@ async function world(seed: number): Promise<World> {
   return { scheduler, network, client, server, atClient, atServer };
 }
 
-describe('the simulated network', () => {
-  it('cuts what is written at any border', async () => {
+describe('SimulatedNetwork', () => {
+  it('splits writes at arbitrary boundaries', async () => {
     const seen = new Set<string>();
     for (const seed of SEEDS) {
       const { scheduler, client, atServer } = await world(seed);
@@ -63,14 +63,14 @@ describe('the simulated network', () => {
     assert.ok(seen.size >= 5, [...seen].join(' '));
   });
 
-  it('takes its bytes back when data returns', async () => {
+  it('overwrites the read buffer after the data callback returns', async () => {
     const { scheduler, client, atServer } = await world(1);
     client.write([Buffer.from('abcd')]);
     await scheduler.runFor(100);
     assert.ok(atServer.chunks.every((chunk) => chunk.every((byte) => byte === 0xdb)));
   });
 
-  it('holds what is sent through a partition back until it heals', async () => {
+  it('delays data during a network partition until it heals', async () => {
     const { scheduler, network, client, server, atClient, atServer } = await world(1);
     client.write([Buffer.from('on its way')]);
     network.partition('server', 'client');
@@ -87,7 +87,7 @@ describe('the simulated network', () => {
     assert.deepEqual([atClient.ends, atServer.ends], [[], []]);
   });
 
-  it('resets both ends of what is cut', async () => {
+  it('resets both ends on resetConnections()', async () => {
     const { scheduler, network, client, atClient, atServer } = await world(1);
     client.write([Buffer.from('lost')]);
     network.cut('client', 'server');
@@ -98,7 +98,7 @@ describe('the simulated network', () => {
     await scheduler.run(network.host('client').connect(ADDRESS, () => new Log()));
   });
 
-  it('lets a crashed host hear nothing more, and resets its peers', async () => {
+  it('delivers nothing to a crashed host and resets its peers', async () => {
     const { scheduler, network, client, server, atClient, atServer } = await world(1);
     client.write([Buffer.from('lost')]);
     network.crash('server');
@@ -112,7 +112,7 @@ describe('the simulated network', () => {
     await scheduler.run(network.host('client').connect(ADDRESS, () => new Log()));
   });
 
-  it('tells the peer of a destroyed end one way or the other', async () => {
+  it('reports destroy() to the peer as either a close or a reset', async () => {
     const seen = new Set<string>();
     for (const seed of SEEDS) {
       const { scheduler, server, atClient, atServer } = await world(seed);
@@ -124,7 +124,7 @@ describe('the simulated network', () => {
     assert.deepEqual([...seen].sort(), ['ECONNRESET', 'ended']);
   });
 
-  it('is as slow as told', async () => {
+  it('applies the configured latency and slowdown factor', async () => {
     const { scheduler, network, client, atServer } = await world(1);
     network.setLatency({ minMs: 5, maxMs: 5 });
     client.write([Buffer.from('a')]);
@@ -140,7 +140,7 @@ describe('the simulated network', () => {
     assert.equal(atServer.text, 'ab');
   });
 
-  it('does the same for the same seed', async () => {
+  it('is deterministic for a given seed', async () => {
     const run = async (seed: number): Promise<string> => {
       const { scheduler, client, atServer } = await world(seed);
       client.write([Buffer.alloc(200_000)]);

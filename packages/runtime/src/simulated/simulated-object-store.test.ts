@@ -8,7 +8,7 @@ import { SimulatedScheduler } from './simulated-scheduler.ts';
 const SEEDS = Array.from({ length: 100 }, (_, seed) => seed);
 
 describe('a healthy store', () => {
-  it('gives back what was written, whole or in part', async () => {
+  it('returns a stored object in full or by range', async () => {
     const store = new SimulatedObjectStore();
     await store.put('a/1', [Buffer.from('abc'), Buffer.from('def')]);
     assert.equal(await textOf(store, 'a/1'), 'abcdef');
@@ -18,7 +18,7 @@ describe('a healthy store', () => {
     await rejects(store.get('a/2'), 'NOT_FOUND');
   });
 
-  it('gives bytes that the reader may change', async () => {
+  it('returns a copy that the reader may modify', async () => {
     const store = new SimulatedObjectStore();
     await store.put('a', [Buffer.from('abc')]);
     (await store.get('a')).fill(0);
@@ -26,7 +26,7 @@ describe('a healthy store', () => {
     assert.equal(await textOf(store, 'a'), 'abc');
   });
 
-  it('lists in order, a thousand at a time', async () => {
+  it('lists keys in order, 1,000 per request', async () => {
     const store = new SimulatedObjectStore();
     const keys = Array.from({ length: 1500 }, (_, index) => `p/${String(index).padStart(4, '0')}`);
     await Promise.all([...keys, 'o', 'q'].map((key) => store.put(key, [Buffer.from(key)])));
@@ -40,7 +40,7 @@ describe('a healthy store', () => {
     assert.equal(first.length, 1000);
   });
 
-  it('removes, and takes no offence at what is gone', async () => {
+  it('deletes objects and ignores missing keys', async () => {
     const store = new SimulatedObjectStore();
     await store.put('a', [Buffer.from('a')]);
     await store.put('b', [Buffer.from('b')]);
@@ -48,24 +48,24 @@ describe('a healthy store', () => {
     assert.deepEqual([...store.objects.keys()], ['b']);
   });
 
-  it('writes only what is new, where that is asked for', async () => {
+  it('rejects a conditional put for an existing key', async () => {
     const store = new SimulatedObjectStore();
     await store.put('a', [Buffer.from('one')], { onlyNew: true });
     await rejects(store.put('a', [Buffer.from('two')], { onlyNew: true }), 'EXISTS');
     assert.equal(await textOf(store, 'a'), 'one');
   });
 
-  it('refuses keys that some store would not take', () => {
+  it('rejects keys that are not valid in every object store', () => {
     const store = new SimulatedObjectStore();
     for (const key of ['', '/a', 'a/', 'a//b', 'a\n', '\ud800', '..', 'a/../b', './a', 'a'.repeat(901)]) {
-      assert.throws(() => store.put(key, []), /no key/, key);
+      assert.throws(() => store.put(key, []), /not a valid object key/, key);
     }
     assert.doesNotThrow(() => store.put('a/.b/..c/d.e-f_G', []));
   });
 });
 
-describe('a request that fails', () => {
-  it('has happened not at all, unseen, or happens later', async () => {
+describe('a failed request', () => {
+  it('has no effect, an immediate effect or a late effect, depending on the fault', async () => {
     for (const [code, atOnce, later] of [
       ['FAILED', false, false],
       ['LOST', true, true],
@@ -82,7 +82,7 @@ describe('a request that fails', () => {
     }
   });
 
-  it('lands with the bytes that it had, whatever became of the memory', async () => {
+  it('stores the original bytes even if the caller reuses the buffer', async () => {
     const { scheduler, store } = world(1);
     store.faults.fail({ operation: 'put', code: 'LATE' });
     const body = Buffer.from('abc');
@@ -92,7 +92,7 @@ describe('a request that fails', () => {
     assert.equal(Buffer.from(store.objects.get('a')!).toString(), 'abc');
   });
 
-  it('may have removed a part', async () => {
+  it('may delete only some of the objects', async () => {
     const left = new Set<string>();
     for (const seed of SEEDS) {
       const { scheduler, store } = world(seed);
@@ -104,7 +104,7 @@ describe('a request that fails', () => {
     assert.deepEqual([...left].sort(), ['', 'a', 'ab', 'b']);
   });
 
-  it('comes at a rate, in each way that leaves the caller guessing', async () => {
+  it('occurs at the given rate, with all three ambiguous outcomes', async () => {
     const { scheduler, store } = world(3);
     store.faults.setRates({ put: 0.5 });
     const writes = Array.from({ length: 200 }, (_, index) => store.put(`k${index}`, []));
@@ -112,12 +112,12 @@ describe('a request that fails', () => {
     const failed = outcomes.filter(({ status }) => status === 'rejected').length;
     const there = store.objects.size;
     assert.ok(failed > 60 && failed < 140, `${failed} failed`);
-    assert.ok(there > 200 - failed, 'some of them were written');
+    assert.ok(there > 200 - failed, 'some failed writes must have taken effect');
     await scheduler.runUntilIdle();
-    assert.ok(store.objects.size > there && store.objects.size < 200, 'some more later, some never');
+    assert.ok(store.objects.size > there && store.objects.size < 200, 'some failed writes must take effect late, and some never');
   });
 
-  it('is every one while the store is unavailable', async () => {
+  it('is the result of every request while the store is unavailable', async () => {
     const { scheduler, store } = world(1);
     store.setAvailable(false);
     await scheduler.run(rejects(store.list(''), 'UNAVAILABLE'));
@@ -127,8 +127,8 @@ describe('a request that fails', () => {
   });
 });
 
-describe('a mistake of the writer ends the run', () => {
-  it('when a key is written again with other bytes, also after its object is gone', async () => {
+describe('a caller bug aborts the run', () => {
+  it('when a key is reused for different bytes, even after deletion', async () => {
     for (const removed of [false, true]) {
       const { scheduler, store } = world(1);
       await scheduler.run(store.put('a', [Buffer.from('one')]));
@@ -137,11 +137,11 @@ describe('a mistake of the writer ends the run', () => {
         await scheduler.run(store.remove(['a']));
       }
       void store.put('a', [Buffer.from('two')]).catch(() => 'swallowed');
-      await assert.rejects(scheduler.runUntilIdle(), /a was written again with other bytes/);
+      await assert.rejects(scheduler.runUntilIdle(), /a was written again with different bytes/);
     }
   });
 
-  it('when bytes change while they are written', async () => {
+  it('when the bytes change during a write', async () => {
     const { scheduler, store } = world(1);
     const body = Buffer.from('one');
     void store.put('a', [body]);
@@ -150,8 +150,8 @@ describe('a mistake of the writer ends the run', () => {
   });
 });
 
-describe('a process that dies', () => {
-  it('hears of nothing any more; what it asked for happens', async () => {
+describe('a killed process', () => {
+  it('receives no responses, but its earlier requests take effect', async () => {
     const { scheduler, store } = world(1);
     const process = store.forProcess();
     const heard: string[] = [];
@@ -163,7 +163,7 @@ describe('a process that dies', () => {
   });
 });
 
-it('is the same in every run of a seed, and differs between seeds', async () => {
+it('is deterministic for a given seed and varies between seeds', async () => {
   const run = async (seed: number): Promise<string> => {
     const { scheduler, store } = world(seed);
     store.faults.setRates({ put: 0.3 });

@@ -111,12 +111,12 @@ export class SimulatedObjectStore implements ObjectStore {
         `the bytes of ${key} changed while it was written`,
       );
       if (options.onlyNew === true && this.#objects.has(key)) {
-        throw new ObjectStoreError('EXISTS', `There is an object ${key} already (simulated)`);
+        throw new ObjectStoreError('EXISTS', `Object ${key} already exists (simulated)`);
       }
       const digest = hash('sha1', sent);
       // Conditional writers compete for a key, and a late one may find it deleted.
       if (options.onlyNew !== true)
-        assert.equal(this.#written.get(key) ?? digest, digest, `${key} was written again with other bytes`);
+        assert.equal(this.#written.get(key) ?? digest, digest, `${key} was written again with different bytes`);
       this.#written.set(key, digest);
       this.#objects.set(key, sent);
     });
@@ -129,13 +129,13 @@ export class SimulatedObjectStore implements ObjectStore {
     assertObjectKey(key);
     assert(
       range === undefined || (range.start >= 0 && range.length > 0),
-      'a range begins at 0 or behind, and has a length',
+      'a range must have a non-negative start and a positive length',
     );
     let waiting = true;
     const got = this.#request('get', key, () => {
       const bytes = this.#objects.get(key);
       if (bytes === undefined) {
-        throw new ObjectStoreError('NOT_FOUND', `There is no object ${key} (simulated)`);
+        throw new ObjectStoreError('NOT_FOUND', `Object ${key} does not exist (simulated)`);
       }
       const stored = range === undefined ? bytes : bytes.subarray(range.start, range.start + range.length);
       const found = this.tamper?.(key, stored, range?.start ?? 0).subarray(0, range?.length) ?? stored;

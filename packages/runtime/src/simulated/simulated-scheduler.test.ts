@@ -3,8 +3,8 @@ import { describe, it } from 'node:test';
 
 import { SimulatedScheduler } from './simulated-scheduler.ts';
 
-describe('the simulated scheduler', () => {
-  it('runs work that awaits the clock, to its result', async () => {
+describe('SimulatedScheduler', () => {
+  it('runs work that awaits timers and returns its result', async () => {
     const scheduler = SimulatedScheduler.fromSeed(1);
     const log: string[] = [];
     const sleep = (ms: number): Promise<void> =>
@@ -23,7 +23,7 @@ describe('the simulated scheduler', () => {
     assert.deepEqual(log, ['a@2', 'b@3', 'a@4', 'b@6', 'a@6', 'b@9']);
   });
 
-  it('lets long chains of promises settle between two callbacks', async () => {
+  it('settles long promise chains between two callbacks', async () => {
     const scheduler = SimulatedScheduler.fromSeed(1);
     const log: string[] = [];
     scheduler.clock.setTimer(1, () => {
@@ -42,13 +42,13 @@ describe('the simulated scheduler', () => {
     assert.deepEqual(log, ['chain', 'next']);
   });
 
-  it('gives back the failure of the work, and says when it cannot end', async () => {
+  it('propagates a rejection and reports work that never settles', async () => {
     const scheduler = SimulatedScheduler.fromSeed(1);
     await assert.rejects(scheduler.run(Promise.reject(new Error('as planned'))), /as planned/);
     await assert.rejects(scheduler.run(new Promise(() => {}), { limitMs: 5 }), /has not settled at 5 ms/);
   });
 
-  it('runs for a time, and until idle', async () => {
+  it('runs for a fixed duration or until idle', async () => {
     const scheduler = SimulatedScheduler.fromSeed(1);
     let ticks = 0;
     const tick = (): void => {
@@ -60,12 +60,12 @@ describe('the simulated scheduler', () => {
     tick();
     await scheduler.runFor(9.5);
     assert.deepEqual([ticks, scheduler.clock.monotonic()], [10, 9.5]);
-    await assert.rejects(scheduler.runUntilIdle({ limitMs: 1 }), /still 1 callbacks waiting/);
+    await assert.rejects(scheduler.runUntilIdle({ limitMs: 1 }), /1 callbacks still pending/);
     await scheduler.runUntilIdle();
     assert.deepEqual([ticks, scheduler.clock.monotonic()], [20, 19]);
   });
 
-  it('draws latencies within their bounds, some of them equal', async () => {
+  it('draws latencies within their bounds in discrete steps', async () => {
     const scheduler = SimulatedScheduler.fromSeed(1);
     const drawn = Array.from({ length: 200 }, () =>
       scheduler.schedule({ minMs: 1, maxMs: 1.5 }, scheduler.random, () => {}),

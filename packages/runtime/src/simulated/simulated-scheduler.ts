@@ -73,7 +73,7 @@ export class SimulatedScheduler {
     await this.#drive(limit.limitMs ?? DEFAULT_LIMIT_MS, () => settled);
     assert(
       settled,
-      `the awaited work has not settled at ${this.clock.monotonic()} ms, with ${this.clock.pending} callbacks waiting`,
+      `the awaited work has not settled at ${this.clock.monotonic()} ms, with ${this.clock.pending} ` + 'callbacks pending',
     );
     return work;
   }
@@ -90,7 +90,7 @@ export class SimulatedScheduler {
   async runUntilIdle(limit: RunLimit = {}): Promise<void> {
     const limitMs = limit.limitMs ?? DEFAULT_LIMIT_MS;
     await this.#drive(limitMs, () => this.clock.pending === 0);
-    assert(this.clock.pending === 0, `still ${this.clock.pending} callbacks waiting after ${limitMs} ms`);
+    assert(this.clock.pending === 0, `${this.clock.pending} callbacks still pending after ${limitMs} ms`);
   }
 
   async #drive(ms: number, done: () => boolean): Promise<void> {

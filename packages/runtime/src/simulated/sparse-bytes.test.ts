@@ -15,8 +15,8 @@ const CASES = fc.array(
   { maxLength: 12 },
 );
 
-describe('sparse bytes', () => {
-  it('behave like an array', () =>
+describe('SparseBytes', () => {
+  it('behaves like a dense array', () =>
     fc.assert(
       fc.property(CASES, (cases) => {
         let bytes = new SparseBytes();

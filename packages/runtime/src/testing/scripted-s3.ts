@@ -26,9 +26,9 @@ export class ScriptedS3 {
     request.on('end', () => {
       const { method = '', url = '', headers } = request;
       const received = { method, url, headers, body: Buffer.concat(chunks) };
-      const answer = this.answer(received, this.requests.push(received) - 1);
-      if (typeof answer === 'function') answer(response);
-      else if (answer !== undefined) response.writeHead(answer.status, answer.headers).end(answer.body);
+      const scripted = this.respond(received, this.requests.push(received) - 1);
+      if (typeof scripted === 'function') scripted(response);
+else if (scripted !== undefined) response.writeHead(scripted.status, scripted.headers).end(scripted.body);
     });
   });
 

@@ -16,7 +16,7 @@ import { NodeRandom } from '../node/node-random.ts';
 import { openBucket, type BucketOptions } from '../node/open-bucket.ts';
 import { S3Requests } from '../node/s3-requests.ts';
 
-const root = join(dirname(fileURLToPath(import.meta.url)), '..', '..', '..', '..');
+const root = join(dirname(fileURLToPath(import.meta.url)), '..', '..', '..');
 
 const CREDENTIALS = { accessKeyId: 'access', secretAccessKey: 'secretsecret' };
 
@@ -42,7 +42,7 @@ export async function testBucket(name: string, isNew = false): Promise<TestBucke
     credentials: CREDENTIALS,
   };
   if (!existsSync(script)) {
-    const missing = `there is no S3 store to test with: ${script} is missing`;
+    const missing = `no S3 server is available for tests: ${script} is missing`;
     if (process.env['CI'] === 'true') throw new Error(missing);
     return { missing, options, drop: async () => undefined };
   }

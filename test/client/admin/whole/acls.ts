@@ -37,8 +37,8 @@ const asTexts = (rules: readonly Acl[]): string[] =>
     .sort();
 
 export function aclTests(scene: Scene<Doors>): void {
-  void describe('access rules', () => {
-    scene.test('without any a user may do nothing', async () => {
+  void describe('ACLs', () => {
+    scene.test('deny everything by default', async () => {
       await scene.asUser('alice', async (alice) => {
         await assert.rejects(alice.topics.create('a-1'), {
           code: 'TOPIC_AUTHORIZATION_FAILED',
@@ -49,7 +49,7 @@ export function aclTests(scene: Scene<Doors>): void {
       });
     });
 
-    scene.test('of every kind are made and found', async ({ admin }) => {
+    scene.test('can be created and listed for every resource type', async ({ admin }) => {
       const wrong: readonly Acl[] = [
         { ...ALICE, resourceType: 'cluster', resourceName: 'another', operation: 'describe' },
         { ...ALICE, resourceType: 'topic', resourceName: 'a', principal: 'alice', operation: 'read' },
@@ -77,7 +77,7 @@ export function aclTests(scene: Scene<Doors>): void {
       });
     });
 
-    scene.test('decide who may do what', async () => {
+    scene.test('are enforced', async () => {
       await scene.asUser('alice', async (alice) => {
         await eventually(async () => {
           const made = await alice.topics.create(['a-1', 'a-no', 'b-1']);
@@ -108,7 +108,7 @@ export function aclTests(scene: Scene<Doors>): void {
       });
     });
 
-    scene.test('are removed by filters, each with what it removed', async ({ admin }) => {
+    scene.test('are deleted by filter, and the deleted ACLs are returned', async ({ admin }) => {
       const removed = await admin.acls.delete([
         { resourceType: 'transactional-id' },
         { principal: 'User:alice', resourceType: 'topic' },

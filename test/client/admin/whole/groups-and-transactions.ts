@@ -14,7 +14,7 @@ const RECORDS = 'records';
 
 export function groupTests(scene: Scene): void {
   void describe('groups and transactions', () => {
-    scene.test('offsets of partitions, and records that are deleted', async ({ kafka, admin }) => {
+    scene.test('lists offsets and deletes records', async ({ kafka, admin }) => {
       const steps = await admin.topics.apply([{ topic: RECORDS, partitions: 1, replicationFactor: 3 }]);
       assert.deepEqual(
         steps.map(({ step }) => step),
@@ -45,7 +45,7 @@ export function groupTests(scene: Scene): void {
       await eventually(async () => assert.equal((await admin.topics.describe(RECORDS)).partitions.length, 2));
     });
 
-    scene.test('a group without members is moved, told, and forgotten', async ({ admin }) => {
+    scene.test('describes, resets and deletes an empty group', async ({ admin }) => {
       const group = 'readers';
       const at = { topic: RECORDS, partition: 0 };
       (await admin.groups.alterOffsets(group, [{ ...at, offset: 3, metadata: 'mine' }])).orThrow();
@@ -72,7 +72,7 @@ export function groupTests(scene: Scene): void {
       assert.equal(deleted.get('nobody')?.error?.code, 'GROUP_ID_NOT_FOUND');
     });
 
-    scene.test('a share group has offsets of its own', async ({ kafka, admin }) => {
+    scene.test('alters and deletes share group offsets', async ({ kafka, admin }) => {
       const group = 'sharers';
       const at = { topic: RECORDS, partition: 0 };
       {
@@ -103,7 +103,7 @@ export function groupTests(scene: Scene): void {
       await admin.groups.delete(group);
     });
 
-    scene.test('a group of Kafka Streams is told of', async (on) => {
+    scene.test('lists and describes a streams group', async (on) => {
       const { admin } = on;
       const group = 'streams';
       await joinStreamsGroup(on, group);
@@ -123,7 +123,7 @@ export function groupTests(scene: Scene): void {
       assert.deepEqual(await admin.groups.list({ protocolTypes: ['nothing'] }), []);
     });
 
-    scene.test('a producer is fenced, and what it had open is aborted', async ({ kafka, admin }) => {
+    scene.test('fencing a producer aborts its open transaction', async ({ kafka, admin }) => {
       const transactionalId = 'writer';
       await using client = connect({ brokers: kafka.plain });
       await using producer = client.producer({ transactionalId });

@@ -5,9 +5,9 @@ import { eventually } from '../eventually.ts';
 import type { Scene } from './scene.ts';
 
 export function lostNodesTests(scene: Scene): void {
-  void describe('lost nodes', () => {
+  void describe('after node failures', () => {
     scene.test(
-      'a leader out of sync is elected, a move without end is ended, a broker is forgotten',
+      'elects an unclean leader, cancels a stuck reassignment and unregisters a broker',
       async (on) => {
         const { kafka, admin } = on;
         const fragile = 'fragile';

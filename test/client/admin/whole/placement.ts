@@ -6,7 +6,7 @@ import type { Scene } from './scene.ts';
 
 export function placementTests(scene: Scene): void {
   void describe('placement', () => {
-    scene.test('replicas are reassigned, and the preferred one is elected', async ({ admin }) => {
+    scene.test('reassigns replicas and elects the preferred leader', async ({ admin }) => {
       const topic = 'moved';
       await admin.topics.create({
         topic,
@@ -60,7 +60,7 @@ export function placementTests(scene: Scene): void {
           [0, undefined],
           [7, 'UNKNOWN_TOPIC_OR_PARTITION'],
         ],
-        'partition 1 needs none',
+        'partition 1 needs no election',
       );
       await eventually(async () =>
         assert.equal((await admin.topics.describe(topic)).partitions[0]?.leader, 1),
@@ -68,7 +68,7 @@ export function placementTests(scene: Scene): void {
       assert.deepEqual((await admin.reassignments.electLeaders('preferred', 'all')).errors, []);
     });
 
-    scene.test('replicas move between the directories of a broker', async ({ kafka, admin }) => {
+    scene.test('moves replicas between the log directories of a broker', async ({ kafka, admin }) => {
       const topic = 'between-directories';
       const partition = 0;
       await admin.topics.create({ topic, assignments: [[0]] });
@@ -108,7 +108,7 @@ export function placementTests(scene: Scene): void {
       });
     });
 
-    scene.test('many partitions of several topics are told page by page', async ({ admin }) => {
+    scene.test('describes several topics across multiple pages', async ({ admin }) => {
       const topics = ['paged-a', 'paged-b', 'paged-c'];
       await admin.topics.create(topics.map((topic) => ({ topic, partitions: 7, replicationFactor: 1 })));
       await eventually(async () => {

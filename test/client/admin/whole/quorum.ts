@@ -6,7 +6,7 @@ import type { Scene } from './scene.ts';
 
 export function quorumTests(scene: Scene): void {
   void describe('the quorum', () => {
-    scene.test('a controller that watches is made a voter, and is none again', async ({ kafka, admin }) => {
+    scene.test('promotes an observer controller to a voter and removes it again', async ({ kafka, admin }) => {
       let directoryId = '';
       await eventually(async () => {
         const { leader, voters, observers, nodes } = await admin.quorum.describe();
@@ -55,11 +55,11 @@ export function quorumTests(scene: Scene): void {
       await assert.rejects(admin.quorum.removeVoter(voter), { code: 'VOTER_NOT_FOUND' });
       await assert.rejects(admin.quorum.removeVoter({ id: 2, directoryId: 'short' }), {
         code: 'INVALID_ARGUMENT',
-        message: /`directoryId` has 22 characters/,
+        message: /`directoryId` must be a UUID of 22 characters/,
       });
     });
 
-    scene.test('who is there, and what the asking user may do', async ({ admin }) => {
+    scene.test('describes the brokers and the authorized operations', async ({ admin }) => {
       await eventually(async () => {
         const { brokers, authorizedOperations } = await admin.cluster.describe({
           fenced: true,
@@ -90,7 +90,7 @@ export function quorumTests(scene: Scene): void {
       });
     });
 
-    scene.test('a feature is switched off and on; what cannot be is refused', async ({ admin }) => {
+    scene.test('disables and enables a feature and rejects invalid updates', async ({ admin }) => {
       const level = async (): Promise<number | undefined> =>
         (await admin.cluster.features({ broker: 1 })).find(({ name }) => name === 'streams.version')?.level;
       assert.equal(await level(), 1);

@@ -6,7 +6,7 @@ import type { Scene } from './scene.ts';
 
 export function settingsTests(scene: Scene): void {
   void describe('settings', () => {
-    scene.test('subscriptions to metrics of clients are made, told and removed', async ({ admin }) => {
+    scene.test('creates, describes and deletes a client metrics subscription', async ({ admin }) => {
       const resource = { type: 'client-metrics' as const, name: 'slow-producers' };
       const set = { 'interval.ms': 10_000, metrics: 'org.apache.kafka.producer.', match: 'client_id=a.*' };
       await admin.configs.alter({ ...resource, set });
@@ -32,7 +32,7 @@ export function settingsTests(scene: Scene): void {
       );
     });
 
-    scene.test('of groups, of one broker, of all brokers', async ({ admin }) => {
+    scene.test('alters group, per-broker and cluster-wide configs', async ({ admin }) => {
       const group = { type: 'group' as const, name: 'patient' };
       const one = { type: 'broker' as const, name: '1' };
       const all = { type: 'broker' as const, name: '' };
@@ -76,7 +76,7 @@ export function settingsTests(scene: Scene): void {
       ]);
     });
 
-    scene.test('log levels of a broker', async ({ admin }) => {
+    scene.test('alters the log level of a broker', async ({ admin }) => {
       const logger = { type: 'broker-logger' as const, name: '0' };
       await admin.configs.alter({ ...logger, set: { root: 'WARN' } });
       const found = await admin.configs.describe(logger);
@@ -84,7 +84,7 @@ export function settingsTests(scene: Scene): void {
       await admin.configs.alter({ ...logger, set: { root: 'ERROR' } });
       await assert.rejects(admin.configs.describe({ type: 'broker-logger', name: 'kafka.server' }), {
         code: 'INVALID_ARGUMENT',
-        message: /named by the broker's id/,
+        message: /must be a broker ID/,
       });
     });
   });

@@ -11,7 +11,7 @@ export function tokenTests(scene: Scene<Doors>): void {
     let token: DelegationToken;
     const password = (): string => Buffer.from(token.hmac).toString('base64');
 
-    scene.test('are made by whoever has logged in', async ({ admin }) => {
+    scene.test('can be created only by an authenticated user', async ({ admin }) => {
       await assert.rejects(admin.tokens.create(), { code: 'DELEGATION_TOKEN_REQUEST_NOT_ALLOWED' });
       await scene.asUser('alice', async (alice) => {
         token = await alice.tokens.create({ renewers: ['User:bob'], maxLifetime: 3_600_000 });
@@ -30,13 +30,13 @@ export function tokenTests(scene: Scene<Doors>): void {
           assert.deepEqual(seen.map(({ tokenId }) => tokenId).sort(), [token.tokenId, forBob.tokenId].sort());
           assert.deepEqual(plain(seen.find(({ tokenId }) => tokenId === token.tokenId)!), plain(token));
           const ofBob = await alice.tokens.list({ owners: ['User:bob'] });
-          assert.equal(ofBob.length, 2, 'he owns one and may renew the other');
+          assert.equal(ofBob.length, 2, 'bob owns one token and may renew the other');
           assert.deepEqual(await alice.tokens.list({ owners: ['User:carol'] }), []);
         });
       });
     });
 
-    scene.test('let in whoever has one, for its owner, but make no further token', async () => {
+    scene.test('authenticate as their owner but cannot create further tokens', async () => {
       for (const mechanism of ['SCRAM-SHA-256', 'SCRAM-SHA-512'] as const) {
         await eventually(() =>
           scene.as(
@@ -52,11 +52,11 @@ export function tokenTests(scene: Scene<Doors>): void {
       }
     });
 
-    scene.test('are renewed by their renewers alone', async () => {
+    scene.test('can be renewed only by their renewers', async () => {
       await scene.asUser('bob', async (bob) => {
         const until = await bob.tokens.renew(token.hmac, { for: 600_000 });
         assert.ok(until > Date.now() && until < token.maxAt);
-        assert.equal(await bob.tokens.renew(token.hmac), token.maxAt, 'no renewal goes beyond');
+        assert.equal(await bob.tokens.renew(token.hmac), token.maxAt, 'renewal is capped at the maximum lifetime');
         await assert.rejects(bob.tokens.renew(token.hmac, { for: -1 }), { code: 'INVALID_ARGUMENT' });
         await assert.rejects(bob.tokens.renew(Buffer.from('nothing')), {
           code: 'DELEGATION_TOKEN_NOT_FOUND',
@@ -67,7 +67,7 @@ export function tokenTests(scene: Scene<Doors>): void {
       );
     });
 
-    scene.test('end when they are told to', async () => {
+    scene.test('can be expired', async () => {
       await scene.asUser('alice', async (alice) => {
         const soon = await alice.tokens.expire(token.hmac, { in: 300_000 });
         assert.ok(soon > Date.now() && soon < token.maxAt);

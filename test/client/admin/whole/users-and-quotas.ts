@@ -7,7 +7,7 @@ import type { Scene } from './scene.ts';
 export function userTests(scene: Scene): void {
   void describe('users', () => {
     const password = 'Pässwört, = 1';
-    scene.test('are made, log in, change their password and are removed', async ({ admin }) => {
+    scene.test('can be created, authenticate, change their password and be deleted', async ({ admin }) => {
       const logsIn = (mechanism: 'SCRAM-SHA-256' | 'SCRAM-SHA-512', secret = password) =>
         scene.as({ mechanism, username: 'dave', password: secret }, (dave) => dave.topics.list());
       await admin.users.set({ user: 'dave', password, mechanism: 'SCRAM-SHA-256', iterations: 8_192 });
@@ -47,7 +47,7 @@ export function userTests(scene: Scene): void {
       });
     });
 
-    scene.test('quotas of each kind of entity are told apart', async ({ admin }) => {
+    scene.test('quotas can be filtered by every entity type', async ({ admin }) => {
       const all = [
         { entity: { user: 'u' }, values: { producer_byte_rate: 1_000 } },
         { entity: { user: null }, values: { producer_byte_rate: 2_000 } },
@@ -97,7 +97,7 @@ export function userTests(scene: Scene): void {
       );
       assert.match(
         refused.errors[0]!.message,
-        /producer_byte_rate: of an address it is connection_creation_rate/,
+        /producer_byte_rate\. The only quota for an IP address is connection_creation_rate/,
       );
       await admin.quotas.alter(
         { entity: { user: 'v' }, set: { producer_byte_rate: 1 } },

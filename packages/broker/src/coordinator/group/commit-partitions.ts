@@ -1,6 +1,6 @@
 // The group coordinator's view of topic metadata, and validation of the partitions in an offset commit.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import type { CommitAnswer, CommitPartition } from './offset-commit.ts';
+import type { ErrorName } from '@moldau/protocol/generated/errors.ts';
 
 /** The topic metadata that the group coordinator needs. */
 export interface TopicCatalog {
@@ -28,6 +28,15 @@ export interface RequestedCommit {
   readonly committedOffset: number;
   readonly committedLeaderEpoch: number;
   readonly committedMetadata: string | null;
+}
+
+export interface CommitPartition {
+  readonly topic: string;
+  readonly topicId: string;
+  readonly partition: number;
+  readonly offset: number;
+  readonly leaderEpoch: number;
+  readonly metadata: string | null;
 }
 
 export interface PartitionResult {
@@ -74,7 +83,7 @@ export class CommitPartitions {
   }
 
   /** @param errors one for each entry of `known`, in order */
-  settle(errors: CommitAnswer): void {
+  settle(errors: readonly ErrorName[]): void {
     for (const [at, result] of this.#results.entries()) result.errorCode = ErrorCode[errors[at] ?? 'NONE'];
   }
 }

@@ -8,7 +8,7 @@ import {
 import { Writer } from '@moldau/protocol/writer.ts';
 import { subscribedTopicsOf } from './consumer-subscription.ts';
 
-void test('the topics of every version are read, versions to come included', () => {
+void test('parses the topics of every subscription version, including future ones', () => {
   const topics = fc.array(fc.string({ maxLength: 50 }).filter((topic) => topic.isWellFormed()));
   fc.assert(
     fc.property(
@@ -29,12 +29,12 @@ void test('the topics of every version are read, versions to come included', () 
   );
 });
 
-void test('whatever else members send is just not a subscription', () => {
+void test('returns undefined for malformed metadata and never throws', () => {
   assert.equal(subscribedTopicsOf(new Uint8Array(0)), undefined);
   assert.equal(
     subscribedTopicsOf(Uint8Array.of(0, 0, 0x7f, 0xff, 0xff, 0xff)),
     undefined,
-    'a count that the bytes cannot hold',
+    'the topic count exceeds the available bytes',
   );
   assert.equal(subscribedTopicsOf(Uint8Array.of(0, 0, 0, 0, 0, 1, 0, 1, 0xff)), undefined, 'not UTF-8');
   fc.assert(fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => void subscribedTopicsOf(bytes)));

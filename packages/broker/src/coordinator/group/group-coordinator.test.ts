@@ -82,7 +82,7 @@ void test('a consumer joins, gets its assignment, commits, and finds its offsets
     newHeartbeatRequest({ groupId: 'g', memberId, generationId }),
     world.client(4),
   );
-  assert.equal(beatAgain.errorCode, ErrorCode.NONE, 'members go on in their generation after a restart');
+  assert.equal(beatAgain.errorCode, ErrorCode.NONE, 'members keep their generation after a restart');
 });
 
 /** Sets up members a (the leader) and b in generation 1. The leader's SyncGroup is not yet durable. */
@@ -96,7 +96,7 @@ async function unstored(world: CoordinatorWorld): Promise<GroupTranscript> {
   return transcript;
 }
 
-void test('assignments are seen once they are durable, and so is all that follows', async () => {
+void test('holds assignments and all later responses until the assignment record is durable', async () => {
   const world = await CoordinatorWorld.start();
   const transcript = await unstored(world);
   await transcript.heartbeat('b');
@@ -106,7 +106,7 @@ void test('assignments are seen once they are durable, and so is all that follow
   assert.equal(transcript.read(), ['  a is assigned: p0', '  b is assigned: p1', '  b: NONE'].join('\n'));
 });
 
-void test('assignments that are lost have never been: the leader is told to try again, followers go on waiting', async () => {
+void test('if the assignment record is discarded, the leader must retry and followers keep waiting', async () => {
   const world = await CoordinatorWorld.start();
   const transcript = await unstored(world);
   await transcript.heartbeat('b');
@@ -122,7 +122,7 @@ void test('assignments that are lost have never been: the leader is told to try 
   assert.equal(transcript.read(), ['a syncs', '  a is assigned: p2', '  b is assigned: p3'].join('\n'));
 });
 
-void test('a full disk refuses commits, and takes them when there is space again', async () => {
+void test('rejects commits while the disk is full and accepts them afterwards', async () => {
   const world = await CoordinatorWorld.start();
   const transcript = new GroupTranscript(world.stage());
   world.log.refusal = new Error('no space');
@@ -146,7 +146,7 @@ void test('a full disk refuses commits, and takes them when there is space again
   );
 });
 
-void test('members have their whole session after a restart, and are gone if they do not use it', async () => {
+void test('members get a full session timeout after a restart and are removed if they miss it', async () => {
   const world = await CoordinatorWorld.start();
   const transcript = new GroupTranscript(world.stage());
   for (const name of ['a', 'a', 'b', 'b']) await transcript.join(name);
@@ -176,7 +176,7 @@ void test('members have their whole session after a restart, and are gone if the
   );
 });
 
-void test('who has left is not waited for after a restart in the middle of the rebalance', async () => {
+void test('a rebalance that resumes after a restart does not wait for a member that left', async () => {
   const world = await CoordinatorWorld.start();
   const transcript = new GroupTranscript(world.stage());
   for (const name of ['a', 'a', 'b', 'b', 'c', 'c']) await transcript.join(name);
@@ -201,7 +201,7 @@ void test('who has left is not waited for after a restart in the middle of the r
   );
 });
 
-void test('a group that is larger than allowed after a restart is rebalanced, and the last to join are turned away', async () => {
+void test('rebalances a group that exceeds the maximum size after a restart and rejects the last member to join', async () => {
   const world = await CoordinatorWorld.start();
   const transcript = new GroupTranscript(world.stage());
   for (const name of ['a', 'a', 'b', 'b']) await transcript.join(name);
@@ -216,7 +216,7 @@ void test('a group that is larger than allowed after a restart is rebalanced, an
   );
 });
 
-void test('a member whose sync waits is told when it is removed', async () => {
+void test('a pending SyncGroup fails with UNKNOWN_MEMBER_ID when its member is removed', async () => {
   const world = await CoordinatorWorld.start();
   const transcript = new GroupTranscript(world.stage());
   for (const name of ['a', 'a', 'b', 'b']) await transcript.join(name);
@@ -227,7 +227,7 @@ void test('a member whose sync waits is told when it is removed', async () => {
   assert.equal(transcript.read(), ['b leave', '  NONE, b NONE', '  b synced: UNKNOWN_MEMBER_ID'].join('\n'));
 });
 
-void test('offsets go with their topic, and those of a new topic of the name stay', async () => {
+void test('deleting a topic removes its offsets but not those of a new topic with the same name', async () => {
   const world = await CoordinatorWorld.start();
   const transcript = new GroupTranscript(world.stage());
   const id = world.topics.get('orders')?.id ?? '';
@@ -255,7 +255,7 @@ void test('offsets go with their topic, and those of a new topic of the name sta
   assert.equal(transcript.read(), 'fetch\n  offsets: orders-0=1');
 });
 
-void test('topics by id, in the versions that name them so', async () => {
+void test('OffsetCommit and OffsetFetch v10 resolve topics by ID', async () => {
   const world = await CoordinatorWorld.start();
   const { coordinator } = world.stage();
   const known = uuidFromString(world.topics.get('orders')?.id ?? '');
@@ -297,7 +297,7 @@ void test('topics by id, in the versions that name them so', async () => {
   );
 });
 
-void test('a broker that does not coordinate says so in the way of each API', async () => {
+void test('every API returns NOT_COORDINATOR after the broker resigns', async () => {
   const world = await CoordinatorWorld.start();
   world.coordinator.onResigned(0);
   const transcript = new GroupTranscript(world.stage());
@@ -319,17 +319,17 @@ void test('a broker that does not coordinate says so in the way of each API', as
     answers.slice(0, -1).filter((line) => !line.includes('NOT_COORDINATOR')),
     [],
   );
-  assert.equal(answers.at(-1), '  NONE', 'it lists what it has: nothing');
+  assert.equal(answers.at(-1), '  NONE', 'ListGroups succeeds with no groups');
   const old = newOffsetFetchRequest({ groupId: 'g', topics: [{ name: 'orders', partitionIndexes: [0] }] });
   const v1 = await world.stage().coordinator.offsetFetch(old, world.client(1));
   assert.equal(
     v1.topics[0]?.partitions[0]?.errorCode,
     ErrorCode.NOT_COORDINATOR,
-    'version 1 has no other place for it',
+    'version 1 has no top-level error code',
   );
 });
 
-void test('while groups are being read, heartbeats are good and everything else is to come again', async () => {
+void test('during loading, heartbeats succeed and other requests fail with COORDINATOR_LOAD_IN_PROGRESS', async () => {
   const world = await CoordinatorWorld.start({ loadPatienceMs: 0 });
   let loaded = (): void => {};
   const log = new MemoryCoordinatorLog();
@@ -356,7 +356,7 @@ void test('while groups are being read, heartbeats are good and everything else 
   assert.equal(transcript.read(), 'list \n  NONE');
 });
 
-void test('what does not fit into a record is refused with an error that says so', async () => {
+void test('rejects oversized member metadata and oversized commits with specific errors', async () => {
   const world = await CoordinatorWorld.start({ maxMemberMetadataBytes: 100 });
   const transcript = new GroupTranscript(world.stage());
   await transcript.join('a', { protocols: [`range:${'x'.repeat(100)}`] });
@@ -373,7 +373,7 @@ void test('what does not fit into a record is refused with an error that says so
   );
 });
 
-void test('what is stored has an end in bytes: new offsets are refused, whoever has some goes on', async () => {
+void test('at maxStoredBytes, rejects new offsets but still accepts updates to existing ones', async () => {
   const world = await CoordinatorWorld.start({ maxStoredBytes: 2_000 });
   const stage = world.stage();
   const first = new GroupTranscript(stage, 'first');
@@ -390,7 +390,7 @@ void test('what is stored has an end in bytes: new offsets are refused, whoever 
   );
 });
 
-void test('groups beyond the limit of a partition are refused', async () => {
+void test('rejects new groups beyond maxGroupsPerPartition', async () => {
   const world = await CoordinatorWorld.start({ maxGroupsPerPartition: 1 });
   const stage = world.stage();
   await new GroupTranscript(stage, 'first').commit(undefined, 1);

@@ -43,7 +43,7 @@ function assertSame(members: GroupMembers, model: ReadonlyMap<string, ClassicMem
   }
 }
 
-void test('members are those of a plain map, and earlier collections stay as they were', () => {
+void test('behaves like a plain map and leaves earlier collections unchanged', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 150, size: 'max' }), (steps) => {
       let members = GroupMembers.NONE;
@@ -68,7 +68,7 @@ void test('members are those of a plain map, and earlier collections stay as the
   );
 });
 
-void test('members come in the order in which they joined', () => {
+void test('iterates members in join order', () => {
   let members = GroupMembers.NONE;
   for (let n = 0; n < 100; n++) members = members.with(member(n, 'x', undefined));
   for (let n = 0; n < 100; n += 2) members = members.without(`m${n}`);

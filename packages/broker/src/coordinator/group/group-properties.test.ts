@@ -224,7 +224,7 @@ class Run {
     assert.equal(this.shard.pendingRequests, this.#unanswered);
     if (group === undefined) return;
     const members = [...group.members.values()];
-    assert.equal(group.leaderId === null, members.length === 0, 'a leader, if there is anyone to lead');
+    assert.equal(group.leaderId === null, members.length === 0, 'a group has a leader exactly when it has members');
     assert(group.leaderId === null || group.members.has(group.leaderId), 'the leader is a member');
     assert.equal(
       group.members.size === 0,
@@ -233,14 +233,14 @@ class Run {
     assert(group.pendingJoin.isDisjointFrom(new Set(members.map(({ memberId }) => memberId))));
     assert(group.pendingSync.isSubsetOf(new Set(members.map(({ memberId }) => memberId))));
     const instances = members.flatMap(({ groupInstanceId }) => groupInstanceId ?? []);
-    assert.equal(new Set(instances).size, instances.length, 'an instance is one member');
+    assert.equal(new Set(instances).size, instances.length, 'instance IDs are unique');
     if (group.state !== 'PreparingRebalance')
       assert(members.every(({ awaitingJoin }) => awaitingJoin === undefined));
     if (group.state !== 'CompletingRebalance')
       assert(members.every(({ awaitingSync }) => awaitingSync === undefined));
-    assert.equal(group.joinDeadline !== undefined, group.state === 'PreparingRebalance', 'a join phase ends');
-    if (group.pendingSync.size > 0) assert(group.syncDeadlineMs !== undefined, 'so does the wait for syncs');
-    assert(group.generationId >= this.#generation, 'the generation grows');
+    assert.equal(group.joinDeadline !== undefined, group.state === 'PreparingRebalance', 'a join phase has a deadline');
+    if (group.pendingSync.size > 0) assert(group.syncDeadlineMs !== undefined, 'pending syncs have a deadline');
+    assert(group.generationId >= this.#generation, 'the generation never decreases');
     this.#generation = group.generationId;
     if (group.leaderId !== null && group.state === 'CompletingRebalance') {
       const announced = this.#leaders.get(group.generationId) ?? group.leaderId;
@@ -288,7 +288,7 @@ const storedPart = (group: ClassicGroup): unknown => ({
   ),
 });
 
-void test('groups keep their promises', async () => {
+void test('classic groups keep their invariants under random requests, discards and restarts', async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(step, { maxLength: 40, size: 'max' }), async (steps) => {
       const run = new Run();
@@ -304,8 +304,8 @@ void test('groups keep their promises', async () => {
       }
       run.check();
       run.checkRecovery();
-      assert.equal(run.shard.pendingRequests, 0, 'every request is answered');
-      assert.equal(run.group?.state ?? 'Empty', 'Empty', 'members that are silent are gone');
+      assert.equal(run.shard.pendingRequests, 0, 'every request gets a response');
+      assert.equal(run.group?.state ?? 'Empty', 'Empty', 'members that miss their heartbeats are removed');
     }),
     { numRuns: Number(process.env['GROUP_PROPERTY_RUNS'] ?? 300) },
   );

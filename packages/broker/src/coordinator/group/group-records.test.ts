@@ -33,7 +33,7 @@ const KAFKA_GROUP = {
   ),
 };
 
-void test("Kafka's records are read, and written again to the same bytes", () => {
+void test('records written by Kafka round-trip to identical bytes', () => {
   const offset = readGroupRecord(KAFKA_OFFSET);
   assert(offset.kind === 'offset' && offset.offset !== undefined);
   assert.deepEqual(
@@ -59,13 +59,13 @@ void test("Kafka's records are read, and written again to the same bytes", () =>
   assert.deepEqual(inHex(groupMetadataRecord(group)), inHex(KAFKA_GROUP));
 });
 
-void test('tombstones name what is gone', () => {
+void test('tombstones decode to the deleted group or offset', () => {
   assert.deepEqual(readGroupRecord(groupTombstone('g')), { kind: 'group', groupId: 'g', group: undefined });
   const gone = readGroupRecord(offsetTombstone('g', 't', 3));
   assert.deepEqual(gone, { kind: 'offset', groupId: 'g', topic: 't', partition: 3, offset: undefined });
 });
 
-void test('an expiry that was asked for is kept, as Kafka does in version 1', () => {
+void test('an offset with an expiry is written as version 1, as in Kafka', () => {
   const offset = {
     offset: 7,
     leaderEpoch: -1,
@@ -81,14 +81,14 @@ void test('an expiry that was asked for is kept, as Kafka does in version 1', ()
   assert.deepEqual(read.offset, offset);
 });
 
-void test('keys of other kinds of groups are recognized as such', () => {
+void test('keys of other group types decode as "other"', () => {
   assert.deepEqual(readGroupRecord({ key: Uint8Array.of(0, 3, 0, 1, 103), value: null }), {
     kind: 'other',
     type: 3,
   });
 });
 
-void test('damaged records are refused as such, never misread silently or with another error', () => {
+void test('decoding a corrupt record throws nothing but DecodeError', () => {
   const damage = fc.record({ at: fc.nat(), to: fc.integer({ min: 0, max: 255 }), cut: fc.nat() });
   fc.assert(
     fc.property(fc.constantFrom(KAFKA_OFFSET, KAFKA_GROUP), damage, ({ key, value }, { at, to, cut }) => {

@@ -34,7 +34,7 @@ async function pair(t: GroupTranscript, options: Parameters<GroupTranscript['joi
 }
 
 export const SCENARIOS: Readonly<Record<string, Scenario>> = {
-  'two members join, sync, beat and leave': async (t) => {
+  'two members join, sync, heartbeat and leave': async (t) => {
     await pair(t, { protocols: ['range:orders', 'roundrobin:orders'] });
     await t.heartbeat('a');
     await t.heartbeat('b');
@@ -50,7 +50,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     await t.leave('a');
     await t.join('a');
   },
-  'requests that do not fit': async (t) => {
+  'invalid requests are rejected': async (t) => {
     await t.join('a', { memberId: 'made-up' });
     await t.join('a', { session: 100 });
     await t.join('a', { session: 100_000 });
@@ -71,14 +71,14 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     await t.sync('a', {}, { memberId: 'made-up' });
     await t.sync('b');
   },
-  'old clients join without being asked to come again': async (t) => {
+  'clients before JoinGroup v4 join without MEMBER_ID_REQUIRED': async (t) => {
     await t.join('a', { version: 3 });
     await t.join('b', { version: 0 });
     await t.pass(700);
     await t.sync('a', { a: 'p0' });
     await t.sync('b');
   },
-  'joining again': async (t) => {
+  'a rejoin triggers a rebalance if it comes from the leader or changes metadata': async (t) => {
     await pair(t);
     // A follower with unchanged metadata gets the current generation. Changed metadata triggers a rebalance.
     await t.join('b');
@@ -98,7 +98,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     await t.sync('b');
     await t.join('b', { protocols: ['range:orders,payments'] });
   },
-  'those who do not join again in time are out': async (t) => {
+  'members that do not rejoin within the rebalance timeout are removed': async (t) => {
     await pair(t, { rebalance: 1_000 });
     await joinTwice(t, 'c', { rebalance: 1_000 });
     await t.heartbeat('b');
@@ -108,7 +108,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     await t.sync('a', { a: 'p0', c: 'p1' });
     await t.sync('c');
   },
-  'a member that is silent is removed': async (t) => {
+  'a member that misses its heartbeats is removed': async (t) => {
     await pair(t, { session: 800 });
     await t.pass(500);
     await t.heartbeat('a');
@@ -121,7 +121,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     await t.describe();
     await t.fetch();
   },
-  'an id that is not used holds up the group until its session ends': async (t) => {
+  'an unused member ID delays the rebalance until its session expires': async (t) => {
     await pair(t, { rebalance: 5_000 });
     await t.join('c', { session: 900 });
     await t.heartbeat('a');
@@ -130,7 +130,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     await t.pass(1_300);
     await t.sync('b');
   },
-  'those who do not sync in time are out': async (t) => {
+  'members that do not sync within the rebalance timeout are removed': async (t) => {
     await pair(t, { rebalance: 1_000 });
     await t.join('a', { rebalance: 1_000 });
     await t.join('b', { rebalance: 1_000 });
@@ -148,7 +148,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     await t.join('b', { rebalance: 1_000 });
     await t.heartbeat('a');
   },
-  'a full group': async (t) => {
+  'a full group rejects new members': async (t) => {
     await joinTwice(t, 'a');
     await joinTwice(t, 'b');
     await joinTwice(t, 'c');
@@ -160,7 +160,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     await t.join('d', { version: 3 });
     await t.join('a');
   },
-  'the initial delay is extended while members come': async (t) => {
+  'the initial delay is extended while members keep joining': async (t) => {
     await t.join('a', { rebalance: 1_000, version: 3 });
     await t.pass(100);
     await t.join('b', { rebalance: 1_000, version: 3 });
@@ -168,13 +168,13 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     await t.join('c', { rebalance: 1_000, version: 3 });
     await t.pass(700);
   },
-  'the protocol that most prefer': async (t) => {
+  'the protocol with the most votes is selected': async (t) => {
     await joinTwice(t, 'a', { protocols: ['range', 'roundrobin', 'sticky'] });
     await joinTwice(t, 'b', { protocols: ['roundrobin', 'range'] });
     await joinTwice(t, 'c', { protocols: ['roundrobin', 'range'] });
     await t.pass(1_000);
   },
-  'a static member comes back': async (t) => {
+  'a restarted static member fences its old member ID': async (t) => {
     await t.join('a', { instance: 'i1' });
     await t.join('b', { instance: 'i2' });
     await t.pass(700);
@@ -192,7 +192,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     await t.heartbeat('a', { instance: 'i1' });
     await t.describe();
   },
-  'a static leader comes back': async (t) => {
+  'a restarted static leader rejoins': async (t) => {
     await t.join('a', { instance: 'i1' });
     await t.join('b', { instance: 'i2' });
     await t.pass(700);
@@ -204,7 +204,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     await t.join('a', { instance: 'i1', memberId: '', protocols: ['range:payments'] });
     await t.join('b', { instance: 'i2', memberId: '', protocols: ['sticky', 'range'] });
   },
-  'a static member comes back while others wait': async (t) => {
+  'a static member restarts during a rebalance': async (t) => {
     await t.join('a', { instance: 'i1' });
     await t.join('b', { instance: 'i2' });
     await t.join('b', { instance: 'i2', memberId: '' });
@@ -215,7 +215,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     await t.sync('a', { a: 'p0', b: 'p1' }, { instance: 'i1' });
     await t.sync('b', {}, { instance: 'i2' });
   },
-  'static members outlive a rebalance, not their session': async (t) => {
+  'static members survive a rebalance timeout but not a session timeout': async (t) => {
     await t.join('a', { instance: 'i1', session: 1_500, rebalance: 700 });
     await t.join('b', { instance: 'i2', session: 1_500, rebalance: 700 });
     await t.pass(900);
@@ -227,7 +227,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     await t.pass(800);
     await t.heartbeat('a', { instance: 'i1' });
   },
-  'administrators remove members': async (t) => {
+  'an administrator removes members': async (t) => {
     await t.join('a', { instance: 'i1' });
     await joinTwice(t, 'b');
     await t.pass(700);
@@ -237,7 +237,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     await t.leave('c');
     await t.join('c');
   },
-  'leaving while others wait': async (t) => {
+  'members leave during a rebalance': async (t) => {
     await pair(t);
     await joinTwice(t, 'c');
     await t.leave('b');
@@ -245,7 +245,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     await t.leave('c');
     await t.heartbeat('a');
   },
-  'commits of members': async (t) => {
+  'offset commits are validated against the membership': async (t) => {
     await t.commit('a', 1, { generation: 3, memberId: 'made-up' });
     await t.commit('a', 1, { generation: 3, memberId: 'made-up', version: 8 });
     await pair(t);
@@ -268,7 +268,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     await t.deleteGroup();
     await t.fetch();
   },
-  'a group of offsets only': async (t) => {
+  'a group with offsets but no members': async (t) => {
     await t.fetch();
     await t.describe();
     await t.describe(5);

@@ -305,7 +305,7 @@ export class GroupState implements CoordinatorState<GroupChange> {
     if (dueStreams !== undefined && dueStreams.atMs <= context.monotonicMs)
       return expireStreamsTimers(this, context, dueStreams.key);
     const due = this.#deadlines.earliest();
-    assert(due !== undefined && due.atMs <= context.monotonicMs, 'called when something is due');
+    assert(due !== undefined && due.atMs <= context.monotonicMs, 'expire() was called with no deadline due');
     const group = this.group(due.key);
     // A rollback removed the group, so only its deadlines remain to be cleared.
     if (group === undefined) return { records: [], changes: [forgotten(due.key, context)], replies: [] };

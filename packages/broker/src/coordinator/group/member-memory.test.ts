@@ -17,19 +17,19 @@ import { memberBytes, textBytes } from './member-memory.ts';
 
 const large = { protocols: [`range:${'x'.repeat(50_000)}`] };
 
-test('a member counts as what it takes in memory, however little its protocols are on the wire', () => {
+test('memberBytes counts the heap overhead of protocols that are tiny on the wire', () => {
   const protocols = Array.from({ length: 1000 }, () => ({ name: '', metadata: new Uint8Array(0) }));
   assert.ok(memberBytes({ protocols }) > 300_000);
 });
 
-test('all that a member says of itself counts, wherever it says it', () => {
+test('textBytes counts strings in fields, arrays and nested objects', () => {
   const clientTags = Array.from({ length: 1000 }, () => ({ key: '', value: 'x'.repeat(100) }));
   assert.ok(textBytes({ memberEpoch: 0, clientTags }) > 200_000);
   assert.ok(textBytes({ subscribedTopicNames: Array.from({ length: 1000 }, () => 'x') }) > 50_000);
   assert.equal(textBytes({ rackId: 'x'.repeat(30_000), topology: null }), 30_000);
 });
 
-test('when members take all the memory there is for them, large ones are turned away, in any group, and ordinary ones are not', async () => {
+test('at the member memory limit, rejects large members in any group but admits ordinary ones', async () => {
   const world = await CoordinatorWorld.start({ maxMembersBytes: 120_000 });
   const stage = world.stage();
   const groups = ['a', 'b', 'c', 'd'].map((name) => new GroupTranscript(stage, name));
@@ -110,32 +110,32 @@ async function classicJoin(world: CoordinatorWorld, apiVersion: number, clientId
 
 /** Each function creates one group that uses at least 8 KB. */
 const GREEDY: Record<string, (world: CoordinatorWorld, groupId: string) => Promise<{ errorCode: number }>> = {
-  'ids that are given out': (world, groupId) => classicJoin(world, 4, LONG, { groupId }),
-  'names of clients': (world, groupId) => classicJoin(world, 3, LONG, { groupId }),
-  'assignments of a leader': async (world, groupId) => {
+  'pending member IDs': (world, groupId) => classicJoin(world, 4, LONG, { groupId }),
+  'client IDs': (world, groupId) => classicJoin(world, 3, LONG, { groupId }),
+  'assignments sent by the leader': async (world, groupId) => {
     const { memberId, generationId } = await classicJoin(world, 3, 'c', { groupId });
     const assignments = [{ memberId, assignment: new Uint8Array(30_000) }];
     const request = newSyncGroupRequest({ groupId, memberId, generationId, assignments });
     return answerTo(world, world.coordinator.syncGroup(request, world.client(3)));
   },
-  'protocol types that stay': async (world, groupId) => {
+  'protocol types of empty groups': async (world, groupId) => {
     const joined = await classicJoin(world, 3, 'c', { groupId, protocolType: LONG });
     const request = newLeaveGroupRequest({ groupId, memberId: joined.memberId });
     await answerTo(world, world.coordinator.leaveGroup(request, world.client(1)));
     return joined;
   },
-  'partitions of consumers': (world, groupId) =>
+  'partitions assigned to consumers': (world, groupId) =>
     consumerBeat(world, groupId, { subscribedTopicNames: ['wide'] }),
-  'what consumers say later': async (world, groupId) => {
+  'fields added by later heartbeats': async (world, groupId) => {
     const { memberEpoch } = await consumerBeat(world, groupId, { subscribedTopicNames: [] });
     return consumerBeat(world, groupId, { memberEpoch, rackId: LONG });
   },
-  'partitions of share groups that were left': async (world, groupId) => {
+  'initialized partitions of empty share groups': async (world, groupId) => {
     const joined = await shareBeat(world, groupId, { subscribedTopicNames: ['wide'] });
     await shareBeat(world, groupId, { memberEpoch: -1 });
     return joined;
   },
-  'names of share groups': (world, groupId) =>
+  'share group IDs': (world, groupId) =>
     shareBeat(world, groupId + LONG, { subscribedTopicNames: ['none'] }),
   topologies: (world, groupId) => streamsBeat(world, groupId, LONG.slice(0, 5_000), 'orders'),
   'empty lists in topologies': (world, groupId) =>
@@ -150,7 +150,7 @@ const GREEDY: Record<string, (world: CoordinatorWorld, groupId: string) => Promi
 };
 
 for (const [what, makeGroup] of Object.entries(GREEDY))
-  test(`small requests, one group after the other, come to an end: ${what}`, async () => {
+  test(`the memory limit stops groups created by small requests: ${what}`, async () => {
     const limits = { maxMembersBytes: 80_000, maxStoredBytes: 80_000 };
     const world = await CoordinatorWorld.start({ ...limits, initialRebalanceDelayMs: 0 });
     world.topics.set('wide', { id: 'AAAAAAAAAAAAAAAAAAAAAw', partitions: 300 });
@@ -161,7 +161,7 @@ for (const [what, makeGroup] of Object.entries(GREEDY))
     assert.deepEqual(world.errors, []);
   });
 
-test('a group that was there gets through a rebalance when a flood of small members has taken all memory', async () => {
+test('an existing group can rebalance after a flood of small members reaches the memory limit', async () => {
   const world = await CoordinatorWorld.start({ maxMembersBytes: 80_000, initialRebalanceDelayMs: 0 });
   const groupId = 'bystander';
   const { memberId } = await classicJoin(world, 3, 'c', { groupId });
@@ -177,7 +177,7 @@ test('a group that was there gets through a rebalance when a flood of small memb
   assert.equal(synced.errorCode, ErrorCode.NONE);
 });
 
-test('what a timer makes of a subscription takes little more than room was asked for', async () => {
+test('subscribed topics computed by a timer use little more memory than the join reserved', async () => {
   const world = await CoordinatorWorld.start({ maxMembersBytes: 100_000, initialRebalanceDelayMs: 3_000 });
   const names = Array.from({ length: 2_000 }, (_, index) => `\0\x03${index.toString(36).padStart(3)}`);
   const metadata = Buffer.concat([Uint8Array.of(0, 0, 0, 0, 0x07, 0xd0), Buffer.from(names.join(''))]);

@@ -7,8 +7,18 @@
 //
 // Invariant: the limit is checked against what a decision adds, not against the request size. A 100-byte
 // heartbeat can be assigned 10,000 partitions.
-import type { ClassicGroup } from './classic-group.ts';
-import type { MemberProtocol } from './classic-member.ts';
+
+// Structural types, because the classic group module imports this one.
+interface MemberProtocol {
+  readonly name: string;
+  readonly metadata: Uint8Array;
+}
+
+interface ClassicGroup {
+  readonly members: { readonly size: number; readonly bytes: number };
+  readonly pendingJoin: ReadonlySet<string>;
+  readonly subscribedTopics: { readonly bytes: number } | undefined;
+}
 
 const MEMBER_BYTES = 1500;
 const PROTOCOL_BYTES = 400;

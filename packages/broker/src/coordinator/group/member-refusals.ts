@@ -3,7 +3,7 @@ import { refused, type Refusal } from './consumer/consumer-answer.ts';
 
 export const NO_ROOM: Refusal = refused(
   'GROUP_MAX_SIZE_REACHED',
-  'The coordinator has no room for more members.',
+  'The group coordinator has reached its memory limit for group members.',
 );
 
 export const unknownMember = (groupId: string, memberId: string): Refusal =>

@@ -41,7 +41,7 @@ export const MEMBER_SCENARIOS = {
     await t.beat('a');
     await t.join('b');
   },
-  'what a member has is handed over once it has let go': async (t) => {
+  'an assignment moves only after the previous owner has revoked it': async (t) => {
     await t.join('a');
     await t.join('b');
     await t.describe();
@@ -56,21 +56,21 @@ export const MEMBER_SCENARIOS = {
     await t.beat('b');
     await t.describe();
   },
-  'epochs that do not fit': async (t) => {
+  'heartbeats with the wrong member epoch are fenced': async (t) => {
     await t.beat('a', { memberEpoch: 1 });
     await t.join('a');
     await t.join('b');
     await t.beat('a', { memberEpoch: 9 });
     await t.beat('a');
     await t.beat('a');
-    await t.beat('a', { memberEpoch: 2 }, ' as if the last answer got lost');
+    await t.beat('a', { memberEpoch: 2 }, ' as if the last response was lost');
     await t.beatSilently('a', { memberEpoch: 2 });
     await t.beat('a', { memberEpoch: 1 });
     await t.join('a');
     await t.describe();
   },
-  'silent members are taken out': silentMembers,
-  'commits in older epochs': async (t) => {
+  'members that miss their heartbeats are removed': silentMembers,
+  'commits with older member epochs': async (t) => {
     await t.join('a');
     await t.join('b');
     await t.beat('a');

@@ -7,6 +7,7 @@ import type { CoordinatorRecord, TransactionalProducer } from '../coordinator-lo
 import type { DecisionContext } from '../coordinator-shard.ts';
 import { findMember } from './classic-group.ts';
 import type { ClassicGroup } from './classic-group.ts';
+import type { CommitPartition } from './commit-partitions.ts';
 import { offsetBytes } from './committed-offsets.ts';
 import type { CommittedOffset } from './committed-offsets.ts';
 import { offsetRecord } from './group-records.ts';
@@ -27,14 +28,7 @@ export interface CommitRequest {
   readonly partitions: readonly CommitPartition[];
 }
 
-export interface CommitPartition {
-  readonly topic: string;
-  readonly topicId: string;
-  readonly partition: number;
-  readonly offset: number;
-  readonly leaderEpoch: number;
-  readonly metadata: string | null;
-}
+
 
 /** One error per partition, in request order. */
 export type CommitAnswer = readonly ErrorName[];

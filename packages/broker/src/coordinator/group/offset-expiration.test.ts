@@ -42,12 +42,12 @@ const stable = {
   subscribedTopics: new PackedNames(new Set(['orders'])),
 } as const;
 
-void test('offsets of nobody expire by the time of the commit, and the group with them', () => {
+void test('offsets of a group that never had members expire by commit time, and the group is deleted', () => {
   assert.deepEqual(expiring(RETENTION_MS - 1, {}), []);
   assert.deepEqual(expiring(RETENTION_MS, {}), ALL);
 });
 
-void test('those of a group whose members have gone, by the time since when it is empty', () => {
+void test('offsets of an empty group expire by the time at which it became empty', () => {
   const emptied = {
     protocolType: 'consumer',
     stateTimestampMs: COMMITTED + 500,
@@ -58,20 +58,20 @@ void test('those of a group whose members have gone, by the time since when it i
   assert.deepEqual(
     expiring(RETENTION_MS, { ...emptied, stateTimestampMs: -1 }),
     ALL,
-    'an old record does not say since when',
+    'an old record has no state timestamp',
   );
 });
 
-void test('those of a stable group of consumers, where nobody subscribes to the topic', () => {
+void test('a stable consumer group expires only the offsets of unsubscribed topics', () => {
   assert.deepEqual(expiring(RETENTION_MS, stable), ['payments']);
   assert.deepEqual(
     expiring(RETENTION_MS, { ...stable, subscribedTopics: undefined }),
     [],
-    'unknown subscriptions keep all',
+    'no offset expires if the subscriptions are unknown',
   );
 });
 
-void test('nothing expires in a rebalance, or under members of another kind', () => {
+void test('offsets do not expire during a rebalance or in a group with another protocol type', () => {
   assert.deepEqual(expiring(RETENTION_MS, { ...stable, state: 'PreparingRebalance' }), []);
   assert.deepEqual(
     expiring(RETENTION_MS, { ...stable, protocolType: 'connect', subscribedTopics: undefined }),
@@ -79,17 +79,17 @@ void test('nothing expires in a rebalance, or under members of another kind', ()
   );
 });
 
-void test('an expiry that was asked for wins', () => {
+void test('an explicit expiry overrides the retention', () => {
   assert.deepEqual(expiring(99, {}, COMMITTED + 100), []);
   assert.deepEqual(expiring(100, {}, COMMITTED + 100), ALL);
   assert.deepEqual(expiring(RETENTION_MS, {}, COMMITTED + 2 * RETENTION_MS), []);
 });
 
-void test('a group whose member is about to come stays', () => {
+void test('a group with a pending member is not deleted', () => {
   assert.deepEqual(expiring(RETENTION_MS, { pendingJoin: new Set(['m']) }), ['orders', 'payments']);
 });
 
-void test('the check comes round by itself', () => {
+void test('the expiration check runs periodically', () => {
   const state = new GroupState(DEFAULT_GROUP_SETTINGS, new UndoLog());
   const context = { nowMs: COMMITTED, monotonicMs: 5, random: new SeededRandom(1), reply: 1 };
   for (const change of state.loaded(context).changes) state.applyChange(change);

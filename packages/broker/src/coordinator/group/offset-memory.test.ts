@@ -15,7 +15,7 @@ const OFFSET: CommittedOffset = {
   recordOffset: 0,
 };
 
-test('an offset that is the only one of its topic counts with the table and the name', () => {
+test('the first offset of a topic is charged for the partition map and the topic name', () => {
   const undo = new UndoLog();
   const offsets = new CommittedOffsets(undo);
   const topic = 't'.repeat(249);
@@ -33,7 +33,7 @@ test('an offset that is the only one of its topic counts with the table and the 
   assert.equal(offsets.bytes, 0);
 });
 
-test('an offset that is the only one of its transaction counts with all tables around it', () => {
+test('the first offset of a transaction is charged for all enclosing maps', () => {
   const undo = new UndoLog();
   const pending = new TransactionalOffsets(undo);
   pending.set({ producerId: 1, producerEpoch: 0 }, 'g', 'orders', 0, OFFSET);

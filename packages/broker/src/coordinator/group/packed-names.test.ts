@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { PackedNames } from './packed-names.ts';
 
-test('packed names have what the set had, and nothing else', () => {
+test('PackedNames contains exactly the names of the original set', () => {
   const names = fc.array(fc.string({ unit: fc.constantFrom('a', 'b', 'ü', '😀'), maxLength: 3 }));
   fc.assert(
     fc.property(names, names, (kept, others) => {

@@ -34,7 +34,7 @@ export function maybeCompleteJoin(transition: GroupTransition): void {
 export function prepareRebalance(transition: GroupTransition): void {
   const { context, settings } = transition;
   const from = transition.group.state;
-  assert(from !== 'PreparingRebalance', 'a rebalance does not begin twice');
+  assert(from !== 'PreparingRebalance', 'the group is already in PreparingRebalance');
   if (from === 'CompletingRebalance') refuseSyncs(transition);
   transition.update({
     pendingSync: new Set(),
@@ -97,7 +97,7 @@ export function completeJoin(transition: GroupTransition): void {
     return;
   }
   const protocolName = selectProtocol(transition.group);
-  assert(protocolName !== undefined, 'only members with a protocol in common are accepted');
+  assert(protocolName !== undefined, 'the members must have a protocol in common');
   transition.update({ protocolName });
   transition.update({ subscribedTopics: subscribedTopics(transition.group) });
   transition.moveTo('CompletingRebalance');

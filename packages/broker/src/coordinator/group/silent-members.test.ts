@@ -46,7 +46,7 @@ async function start(maxBatchBytes: number) {
   return { clock, errors, log, beat, join, membersOf };
 }
 
-test('thousands of members are taken out a part at a time', async () => {
+test('removes thousands of expired members in several batches', async () => {
   const { clock, errors, join, membersOf } = await start(100_000);
   join('many', 1500);
   assert.equal(membersOf('many'), 1500);
@@ -56,7 +56,7 @@ test('thousands of members are taken out a part at a time', async () => {
   assert.deepEqual(errors, []);
 });
 
-test('the others come right behind the end of a silent member, and not a whole interval later', async () => {
+test('shortens the heartbeat interval so that members heartbeat just after another session expires', async () => {
   const { clock, log, beat } = await start(100_000);
   void beat('g', 'silent');
   const told: number[] = [];
@@ -76,7 +76,7 @@ test('the others come right behind the end of a silent member, and not a whole i
   assert.ok(last >= 3_500 && last < 4_000, String(last));
 });
 
-test('a group whose records fit into no batch does not keep others from losing their silent members', async () => {
+test('a group whose records exceed the batch size does not block session expiry in other groups', async () => {
   const { clock, errors, join, membersOf } = await start(300_000);
   const long = 'x'.repeat(32_000);
   join(long, 5);
@@ -87,10 +87,10 @@ test('a group whose records fit into no batch does not keep others from losing t
   assert.equal(membersOf('other'), 0);
   assert.deepEqual([membersOf(long), errors.length], [5, 1]);
   clock.advance(10_000);
-  assert.equal(errors.length, 1, 'it is not tried all the time');
+  assert.equal(errors.length, 1, 'the failed group is not retried continuously');
 });
 
-test('static members of a classic group that fall silent together go in one step, not each with a copy of all others', async (t) => {
+test('removes expired static members of a classic group in one pass', async (t) => {
   const world = await CoordinatorWorld.start({ initialRebalanceDelayMs: 0 });
   for (let member = 0; member < 50; member++) void world.join({ groupInstanceId: `i${member}` });
   await world.advance(1);
@@ -104,7 +104,7 @@ test('static members of a classic group that fall silent together go in one step
   assert.equal(steps.mock.callCount(), 0);
 });
 
-test('nor does a classic group of which no record can be made keep others from their rebalance', async () => {
+test('a classic group whose record cannot be encoded does not block rebalances of other groups', async () => {
   const world = await CoordinatorWorld.start();
   await world.durably(world.join({ groupId: 'bad' }));
   void world.join({ groupId: 'bad', protocolType: 'x'.repeat(40_000) }, 3);

@@ -67,7 +67,7 @@ async function begin(settings: Partial<GroupSettings> = {}) {
   return { world, producer, commit, marker, fetch, seen };
 }
 
-void test('a commit is answered, and a marker too, once it is durable', async () => {
+void test('responds to a commit and to a marker only once they are durable', async () => {
   const { world, commit, marker, fetch, seen } = await begin();
   commit(7);
   assert.deepEqual(await seen(), []);
@@ -92,11 +92,11 @@ void test('a marker that is discarded leaves the offsets pending', async () => {
   const ended = world.coordinator.completeTransaction(PARTITION, marker(true));
   await world.settle();
   world.log.discard();
-  assert.equal(await ended, ErrorCode.NOT_LEADER_OR_FOLLOWER, 'ordered once more');
+  assert.equal(await ended, ErrorCode.NOT_LEADER_OR_FOLLOWER, 'the marker must be resent');
   assert.equal(await fetch(), 'UNSTABLE_OFFSET_COMMIT -1');
 });
 
-void test('a new coordinator finds the offsets of an open transaction, still pending', async () => {
+void test('offsets of an open transaction are still pending after a restart', async () => {
   const { world, commit, marker, fetch, seen } = await begin();
   commit(7);
   await seen();
@@ -107,7 +107,7 @@ void test('a new coordinator finds the offsets of an open transaction, still pen
   assert.equal(await fetch(), 'NONE 7');
 });
 
-void test('the coordinator of the transaction is asked before the first commit of each transaction', async () => {
+void test('verifies with the transaction coordinator before the first commit of each transaction', async () => {
   const { world, commit, seen } = await begin();
   const { asked } = world.transactions;
   commit(1);
@@ -121,11 +121,11 @@ void test('the coordinator of the transaction is asked before the first commit o
   commit(3, 4);
   assert.deepEqual(await seen(), ['NONE', 'TRANSACTION_ABORTABLE']);
   commit(3, 3);
-  assert.deepEqual(await seen(), ['INVALID_TXN_STATE'], 'what older clients know');
+  assert.deepEqual(await seen(), ['INVALID_TXN_STATE'], 'older clients get an error that they can handle');
   assert.deepEqual(asked, ['add', 'verify', 'verify']);
 });
 
-void test('a marker that comes between the answer of the coordinator and the commit makes the answer void', async () => {
+void test('a marker appended between verification and commit invalidates the verification', async () => {
   const { world, commit, marker, fetch, seen } = await begin();
   const ask = world.transactions.ask.bind(world.transactions);
   const modes: string[] = [];
@@ -141,11 +141,11 @@ void test('a marker that comes between the answer of the coordinator and the com
   await seen();
   world.log.settle();
   assert.deepEqual(await seen(), ['NONE']);
-  assert.deepEqual(modes, ['add', 'add'], 'asked again');
+  assert.deepEqual(modes, ['add', 'add'], 'the verification is repeated');
   assert.equal(await fetch(), 'UNSTABLE_OFFSET_COMMIT -1');
 });
 
-void test('producers and coordinators that are fenced are told so', async () => {
+void test('returns fencing errors for fenced producers and coordinators', async () => {
   const { world, commit, marker, seen } = await begin();
   world.log.refusal = new CoordinatorAppendError(ErrorCode.INVALID_PRODUCER_EPOCH, 'fenced');
   commit(1);
@@ -160,7 +160,7 @@ void test('producers and coordinators that are fenced are told so', async () => 
   assert.deepEqual(await seen(), ['COORDINATOR_NOT_AVAILABLE']);
 });
 
-void test('when the coordinator of the transaction cannot be asked, clients of every version try again', async () => {
+void test('returns a retriable error to every version if the transaction coordinator is unreachable', async () => {
   const { world, commit, seen } = await begin();
   world.transactions.ask = () => Promise.resolve(ErrorCode.NOT_ENOUGH_REPLICAS);
   for (const version of [0, 1, 2, 3, 4, 5]) commit(1, version);
@@ -170,7 +170,7 @@ void test('when the coordinator of the transaction cannot be asked, clients of e
   ]);
 });
 
-void test('nobody is asked by a broker that does not coordinate the group', async () => {
+void test('a broker that is not the group coordinator does not request verification', async () => {
   const { world, commit, marker, seen } = await begin();
   world.coordinator.onResigned(PARTITION);
   commit(1);
@@ -182,7 +182,7 @@ void test('nobody is asked by a broker that does not coordinate the group', asyn
   );
 });
 
-void test('neither an offset nor its group expires while a transaction has one pending', async () => {
+void test('an offset and its group do not expire while a transaction has a pending offset', async () => {
   const { world, commit, fetch, seen } = await begin();
   const { offsetsRetentionMs } = world.settings;
   commit(1);
@@ -195,12 +195,12 @@ void test('neither an offset nor its group expires while a transaction has one p
   await world.advance(2 * offsetsRetentionMs);
   assert.equal(await fetch(), 'UNSTABLE_OFFSET_COMMIT -1');
   await world.transactions.end(ID, false);
-  assert.equal(await fetch(), 'NONE 1', 'the aborted one leaves the one before');
+  assert.equal(await fetch(), 'NONE 1', 'the abort leaves the previous offset');
   await world.advance(2 * world.settings.offsetsRetentionCheckIntervalMs);
-  assert.equal(await fetch(), 'NONE -1', 'which expires now');
+  assert.equal(await fetch(), 'NONE -1', 'the previous offset expires after the abort');
 });
 
-void test('where there is no room a known offset is committed by one transaction at a time: pending ones take memory too', async () => {
+void test('at the memory limit, only one transaction at a time can update an existing offset', async () => {
   const { world, producer, commit, marker, seen } = await begin({ maxStoredBytes: 1_000 });
   const commits = async (by: TransactionalProducer, transactionalId: string): Promise<string[]> => {
     commit(7, 5, by, transactionalId);

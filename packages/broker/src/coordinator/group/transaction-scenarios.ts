@@ -2,7 +2,7 @@
 import type { Scenario } from './group-scenarios.ts';
 
 export const TRANSACTION_SCENARIOS: Readonly<Record<string, Scenario>> = {
-  'offsets of a transaction are seen once it is committed': async (t) => {
+  'transactional offsets become visible when the transaction commits': async (t) => {
     await t.init('p');
     await t.addGroup('p');
     await t.commitIn('p', 5);
@@ -43,7 +43,7 @@ export const TRANSACTION_SCENARIOS: Readonly<Record<string, Scenario>> = {
     await t.end('q', 'commit');
     await t.fetch();
   },
-  'commits of members in transactions': async (t) => {
+  'transactional commits are validated against the membership': async (t) => {
     await t.init('p');
     await t.addGroup('p');
     await t.commitIn('p', 1, { member: 'a', memberOptions: { generation: 3, memberId: 'made-up' } });
@@ -63,7 +63,7 @@ export const TRANSACTION_SCENARIOS: Readonly<Record<string, Scenario>> = {
     await t.end('p', 'commit');
     await t.fetch();
   },
-  'producers that are not in a transaction': async (t) => {
+  'commits outside an open transaction are rejected': async (t) => {
     await t.commitIn('p', 1);
     await t.init('p');
     await t.commitIn('p', 2);
@@ -80,14 +80,14 @@ export const TRANSACTION_SCENARIOS: Readonly<Record<string, Scenario>> = {
     await t.commitIn('p', 5, { producerEpoch: 0 });
     await t.fetchOne('orders', true);
   },
-  'a broker that adds the group to the transaction by itself': async (t) => {
+  'TxnOffsetCommit v5 adds the group to the transaction implicitly': async (t) => {
     await t.init('p');
     await t.commitIn('p', 1, { version: 5 });
     await t.fetchOne('orders', true);
     await t.end('p', 'commit');
     await t.fetch();
   },
-  'deleting what a transaction has pending': async (t) => {
+  'deleting offsets or the group also deletes pending offsets': async (t) => {
     await t.init('p');
     await t.addGroup('p');
     await t.commitIn('p', 1);

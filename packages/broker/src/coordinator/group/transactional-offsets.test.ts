@@ -281,7 +281,7 @@ class Run {
     assert.deepEqual(
       offsetsOf(recovered(entries, survivesCompaction(entries))),
       expected,
-      'recovered from what compaction left',
+      'recovered from the compacted log',
     );
     for (const groupId of GROUPS) {
       const pending = TOPICS.some((name) => expected[`${groupId}/${name}`]?.pending === true);
@@ -290,7 +290,7 @@ class Run {
   }
 }
 
-void test('offsets are what the log says, through discards, restarts and compaction', async () => {
+void test('offsets match the log across discards, restarts and compaction', async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(step, { maxLength: 40, size: 'max' }), async (steps) => {
       const run = new Run();

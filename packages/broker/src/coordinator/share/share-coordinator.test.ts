@@ -103,10 +103,10 @@ class World {
 const errorOf = ({ results }: { results: { partitions: { errorCode: number }[] }[] }): string =>
   errorName(results[0]?.partitions[0]?.errorCode as never);
 
-test('what a leader writes is there after a restart, as snapshots and updates', async () => {
+test('written state survives a restart as snapshots and updates', async () => {
   const world = new World({ updatesPerSnapshot: 2 });
   await world.restart();
-  assert.equal(await world.write({}), 'INVALID_REQUEST', 'nobody has begun with it');
+  assert.equal(await world.write({}), 'INVALID_REQUEST', 'the partition is not initialized');
   assert.equal(await world.read(), 'INVALID_REQUEST');
   assert.equal(await world.initialize(), 'NONE');
   assert.equal(await world.write({ batches: [[0, 9, 0, 1]] }), 'NONE');
@@ -119,7 +119,7 @@ test('what a leader writes is there after a restart, as snapshots and updates', 
   assert.equal(await world.read(), read);
 });
 
-test('leaders that were replaced and states that were begun anew are not written over', async () => {
+test('fences writes with a stale leader epoch or state epoch', async () => {
   const world = new World();
   await world.restart();
   await world.initialize();
@@ -127,14 +127,14 @@ test('leaders that were replaced and states that were begun anew are not written
   assert.equal(await world.write({ leaderEpoch: 2 }), 'FENCED_LEADER_EPOCH');
   assert.equal(await world.read(2), 'FENCED_LEADER_EPOCH');
   await world.restart();
-  assert.equal(await world.write({ leaderEpoch: 2 }), 'FENCED_LEADER_EPOCH', 'that is stored');
+  assert.equal(await world.write({ leaderEpoch: 2 }), 'FENCED_LEADER_EPOCH', 'the leader epoch is persisted');
   assert.equal(await world.initialize(2, 40), 'NONE');
   assert.equal(await world.write({ leaderEpoch: 3 }), 'FENCED_STATE_EPOCH');
   assert.equal(await world.initialize(1, 0), 'FENCED_STATE_EPOCH');
   assert.equal(await world.read(3), 'epoch 2 from 40');
 });
 
-test('deleted is forgotten; a summary of what nobody has begun with says so', async () => {
+test('after deletion, the summary reports an uninitialized partition', async () => {
   const world = new World();
   await world.restart();
   await world.initialize(1, 5);
@@ -151,7 +151,7 @@ test('deleted is forgotten; a summary of what nobody has begun with says so', as
   assert.equal(await summary(), -1);
 });
 
-test('the log is freed up to the oldest snapshot, and an idle group does not hold that up', async () => {
+test('prunes the log up to the oldest snapshot and re-snapshots idle partitions', async () => {
   const world = new World({ updatesPerSnapshot: 3, maxRecordsBehind: 10 });
   world.log = new PrunedLog();
   await world.coordinator.onLeader(0, 1, world.log);
@@ -164,17 +164,17 @@ test('the log is freed up to the oldest snapshot, and an idle group does not hol
     world.log.settle();
     return (world.log as PrunedLog).deletedBefore;
   };
-  assert.equal(await pass(), 0, 'partition 5 has its only snapshot there');
-  assert.equal(world.kinds.length, 23, 'and gets another');
+  assert.equal(await pass(), 0, 'the only snapshot of partition 5 is at offset 0');
+  assert.equal(world.kinds.length, 23, 'partition 5 gets a new snapshot');
   assert.equal(await pass(), 21);
   world.partitions = 0;
   await pass();
   await pass();
   world.partitions = 10;
-  assert.equal(await world.read(), 'INVALID_REQUEST', 'deleted with its topic');
+  assert.equal(await world.read(), 'INVALID_REQUEST', 'the state is deleted with its topic');
 });
 
-test('gaps do not pile up from write to write: not beyond a snapshot, and not beyond the memory', async () => {
+test('limits state batches per partition by snapshot size and by memory', async () => {
   const gaps = (from: number, length: number) =>
     Array.from({ length }, (_, i) => [from + 2 * i, from + 2 * i, 2, 1]);
   for (const [maxStoredBytes, length] of [

@@ -164,6 +164,6 @@ export class ShareCoordinator {
 
 const ELSEWHERE: ShareRefusal = {
   errorCode: ErrorCode.NOT_COORDINATOR,
-  errorMessage: 'Another broker keeps the state of the share partition.',
+  errorMessage: 'This broker is not the share coordinator for the partition.',
 };
 const NO_ERROR = { errorCode: ErrorCode.NONE, errorMessage: null };

@@ -49,14 +49,14 @@ export function initialize(
   if (known !== undefined && known.stateEpoch > stateEpoch)
     return answer(
       context,
-      refused(ErrorCode.FENCED_STATE_EPOCH, 'The share partition was initialized again since.'),
+      refused(ErrorCode.FENCED_STATE_EPOCH, 'The state epoch is stale because the share partition has been reinitialized.'),
     );
   // Without an explicit offset, initialization is idempotent. Members that join concurrently both request it.
   if (known !== undefined && startOffset === -1) return answer(context, NONE);
   if (known === undefined && !hasRoom)
     return answer(
       context,
-      refused(ErrorCode.COORDINATOR_NOT_AVAILABLE, 'There is no memory for more share partitions.'),
+      refused(ErrorCode.COORDINATOR_NOT_AVAILABLE, 'Cannot initialize the share partition: the share coordinator has reached its memory limit.'),
     );
   const snapshot: ShareSnapshot = {
     snapshotEpoch: known === undefined ? 0 : known.snapshotEpoch + 1,
@@ -99,14 +99,14 @@ export function write(
   if (known.stateEpoch > written.stateEpoch)
     return answer(
       context,
-      refused(ErrorCode.FENCED_STATE_EPOCH, 'The share partition was initialized again since.'),
+      refused(ErrorCode.FENCED_STATE_EPOCH, 'The state epoch is stale because the share partition has been reinitialized.'),
     );
   if (!fits(known, written, hasRoom ? MAX_BATCHES : FEW_BATCHES))
     return answer(
       context,
       refused(
         ErrorCode.COORDINATOR_NOT_AVAILABLE,
-        'There is no memory for more gaps in the share partition.',
+        'Cannot write the share partition state: it has too many state batches, or the share ' + 'coordinator has reached its memory limit.',
       ),
     );
   return answer(context, NONE, [recordOf(state, context, known, written)]);
@@ -126,7 +126,7 @@ function fits({ batches: known }: ShareEntry, { batches, startOffset }: StateWri
 
 const UNKNOWN_PARTITION = refused(
   ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
-  'There is no such topic or partition.',
+  'The topic or partition does not exist.',
 );
 
 function problemOf(
@@ -138,7 +138,7 @@ function problemOf(
     return refused(ErrorCode.INVALID_REQUEST, 'The share partition is not initialized.');
   if (!state.hasPartition(known)) return UNKNOWN_PARTITION;
   return known.leaderEpoch > leaderEpoch
-    ? refused(ErrorCode.FENCED_LEADER_EPOCH, 'The partition has another leader since.')
+    ? refused(ErrorCode.FENCED_LEADER_EPOCH, 'The leader epoch is stale because the partition has a newer leader.')
     : undefined;
 }
 

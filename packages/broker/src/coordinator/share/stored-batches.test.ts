@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { layOver, type StoredBatch } from './stored-batches.ts';
 
-test('what is written is laid over what was known, record by record', () => {
+test('combineBatches matches a per-record model', () => {
   const batch = fc
     .record({
       firstOffset: fc.nat(30),
@@ -41,13 +41,13 @@ test('what is written is laid over what was known, record by record', () => {
       for (const [at, { firstOffset, deliveryState, deliveryCount }] of known.entries()) {
         const before = known[at - 1];
         const alike = before?.deliveryState === deliveryState && before.deliveryCount === deliveryCount;
-        assert.ok(!alike || before.lastOffset + 1 < firstOffset, 'neighbours that are alike are one');
+        assert.ok(!alike || before.lastOffset + 1 < firstOffset, 'adjacent batches with the same state are coalesced');
       }
     }),
   );
 });
 
-test('a batch is not looked at again for each that is written behind it', () => {
+test('combining many batches does not take quadratic time', () => {
   let looks = 0;
   const batches = Array.from({ length: 1000 }, (_, i) => ({
     get firstOffset() {

@@ -66,7 +66,7 @@ function start(coordinator: number | null = OTHER) {
   return { clock, asked, answers, ask };
 }
 
-void test('while a request is under way, what is asked of the same broker gathers', async () => {
+void test('batches calls for a remote broker while a request is in flight', async () => {
   const { asked, answers, ask } = start();
   for (const partition of [0, 1, 2]) ask(partition);
   ask(2);
@@ -99,7 +99,7 @@ void test('while a request is under way, what is asked of the same broker gather
   ]);
 });
 
-void test('of this broker itself everything that comes at once is asked together, and nothing waits for an answer', async () => {
+void test('batches calls for the local broker per tick and does not wait for earlier responses', async () => {
   const { asked, answers, ask, clock } = start(OWN);
   for (const partition of [0, 1, 2]) ask(partition, 'add');
   assert.equal(asked.length, 0);
@@ -112,7 +112,7 @@ void test('of this broker itself everything that comes at once is asked together
   assert.deepEqual(answers, ['3 NONE']);
 });
 
-void test('two producers of one id are told apart', async () => {
+void test('distinguishes two producers with the same transactional ID', async () => {
   const { asked, answers, ask, clock } = start(OWN);
   ask(0, 'add', 3);
   ask(0, 'add', 4);
@@ -132,7 +132,7 @@ for (const [error, verified, added] of [
   ['COORDINATOR_LOAD_IN_PROGRESS', 'NOT_ENOUGH_REPLICAS', 'NOT_ENOUGH_REPLICAS'],
   ['COORDINATOR_NOT_AVAILABLE', 'NOT_ENOUGH_REPLICAS', 'NOT_ENOUGH_REPLICAS'],
 ] as const) {
-  void test(`a coordinator that says ${error} is heard by producers as ${verified}`, async () => {
+  void test(`translates the coordinator error ${error} to ${verified} for verification`, async () => {
     const { asked, answers, ask } = start();
     ask(0, 'verify');
     ask(1, 'add');
@@ -142,7 +142,7 @@ for (const [error, verified, added] of [
   });
 }
 
-void test('no coordinator, no answer, or one about something else: nothing of it is a yes', async () => {
+void test('never reports success without a coordinator, a response or a matching result', async () => {
   const nobody = start(null);
   nobody.ask(0);
   await setImmediate();

@@ -91,7 +91,7 @@ const decided = (
 
 const producersIn = ({ request }: Asked): number[] => request.markers.map(({ producerId }) => producerId);
 
-void test('markers go to the leader of each partition, and are done when all are written', async () => {
+void test('sends markers to each partition leader and completes when all are written', async () => {
   const { asked, leadBy, send, written } = start();
   leadBy('t', 1, 2);
   send('x', 10, [0, 1, 2]);
@@ -117,7 +117,7 @@ void test('markers go to the leader of each partition, and are done when all are
   assert.deepEqual(written, ['x']);
 });
 
-void test('while a request is under way the markers of others gather, and go together', async () => {
+void test('batches the markers of other transactions while a request is in flight', async () => {
   const { asked, send, written } = start();
   for (let i = 0; i < 1_000; i++) send(`x${i}`, i, [i]);
   assert.deepEqual(asked.map(producersIn), [[0]]);
@@ -128,19 +128,19 @@ void test('while a request is under way the markers of others gather, and go tog
   assert.equal(written.length, 1_000);
 });
 
-void test('a transaction without partitions has nothing to wait for', () => {
+void test('completes a transaction without partitions immediately', () => {
   const { asked, send, written } = start();
   send('x', 10, []);
   assert.deepEqual([asked.length, written], [0, ['x']]);
 });
 
-void test('what was not written is tried again, where the partition is led then; what was written is not', async () => {
+void test('retries only the failed partitions, at their current leader', async () => {
   const { asked, clock, leadBy, send, written } = start();
   send('x', 10, [0, 1]);
   await asked[0]!.answer((_topic, partition) =>
     partition === 0 ? ErrorCode.NOT_LEADER_OR_FOLLOWER : ErrorCode.NONE,
   );
-  assert.equal(asked.length, 1, 'not at once');
+  assert.equal(asked.length, 1, 'the retry waits for the backoff');
   leadBy('t', 0, 3);
   clock.advance(100);
   assert.equal(asked.length, 2);
@@ -150,7 +150,7 @@ void test('what was not written is tried again, where the partition is led then;
   assert.deepEqual(written, ['x']);
 });
 
-void test('no error, no silence and no missing leader is ever taken for written', async () => {
+void test('never treats an error, a lost response or a missing leader as success', async () => {
   const { asked, clock, delays, leadBy, send, written } = start();
   leadBy('t', 1, 'none');
   send('x', 10, [0, 1]);
@@ -178,14 +178,14 @@ void test('no error, no silence and no missing leader is ever taken for written'
     delays.some(({ partition }) => partition === 0),
     true,
   );
-  assert.equal(delays.length < 10, true, 'told of now and then, not with each attempt');
+  assert.equal(delays.length < 10, true, 'delays are reported periodically, not on every attempt');
   leadBy('t', 1, 1);
   clock.advance(1_300);
   for (let at = 60; at < asked.length; at++) await asked[at]!.answer();
   assert.deepEqual(written, ['x']);
 });
 
-void test('attempts become rarer, up to one a second', async () => {
+void test('backs off exponentially up to one second', async () => {
   const { asked, clock, send } = start();
   send('x', 10, [0]);
   const times: number[] = [];
@@ -206,7 +206,7 @@ void test('attempts become rarer, up to one a second', async () => {
   assert.equal(gaps.length < 40, true);
 });
 
-void test('a partition that the metadata do not have, and an epoch that has passed, need no marker', async () => {
+void test('needs no marker for a deleted partition or a superseded producer epoch', async () => {
   const { asked, clock, leadBy, send, written } = start();
   leadBy('t', 0, 'gone');
   send('x', 10, [0, 1, 2]);
@@ -218,7 +218,7 @@ void test('a partition that the metadata do not have, and an epoch that has pass
   assert.deepEqual(written, ['x']);
 });
 
-void test('an answer that leaves partitions out has not written them', async () => {
+void test('retries partitions that are missing from the response', async () => {
   const { asked, clock, send, written } = start();
   send('x', 10, [0]);
   send('y', 11, [0]);
@@ -232,7 +232,7 @@ void test('an answer that leaves partitions out has not written them', async () 
   assert.deepEqual(written.toSorted(), ['x', 'y']);
 });
 
-void test('an owner who is not the coordinator any longer is forgotten, and answers for it too', async () => {
+void test('cancels the markers of a former coordinator and ignores their responses', async () => {
   const { asked, clock, owner, send, sender, written } = start();
   send('x', 10, [0]);
   const next = {};
@@ -248,7 +248,7 @@ void test('an owner who is not the coordinator any longer is forgotten, and answ
   assert.equal(sender.pending, 0);
 });
 
-void test('two decisions of one producer id are not in one request', async () => {
+void test('never puts two transactions of one producer ID in the same request', async () => {
   const { asked, send, written } = start();
   send('other', 9, [0]);
   send('x', 10, [0]);
@@ -260,7 +260,7 @@ void test('two decisions of one producer id are not in one request', async () =>
   assert.deepEqual(written, ['other', 'x', 'x again']);
 });
 
-void test('a sender that is closed sends nothing more', async () => {
+void test('sends nothing after close', async () => {
   const { asked, clock, send, sender, written } = start();
   send('x', 10, [0]);
   await asked[0]!.answer(() => ErrorCode.NOT_LEADER_OR_FOLLOWER);

@@ -211,7 +211,7 @@ export class MarkerSender {
           new Map(topic.partitions.map(({ partitionIndex, errorCode }) => [partitionIndex, errorCode])),
         );
       const failed: TopicPartition[] = [];
-      let reason = 'the answer does not tell of it';
+      let reason = 'the response has no result for the partition';
       for (const at of partitions) {
         const code = codes.get(at.topic)?.get(at.partition);
         if (code !== undefined && isWritten(code)) continue;
@@ -227,7 +227,7 @@ export class MarkerSender {
   #written(job: Job, partitions: number): void {
     if (partitions === 0) return;
     job.missing -= partitions;
-    assert(job.missing >= 0, 'a marker counts once');
+    assert(job.missing >= 0, 'a marker was counted twice');
     if (job.missing === 0) this.#done(job);
   }
 

@@ -11,6 +11,6 @@ export interface ProducerAnswer {
  * An internal response that means that no producer ID was available. The caller allocates one and retries the
  * decision.
  */
-export const NO_PRODUCER_ID_AT_HAND: unique symbol = Symbol('no producer id at hand');
+export const NO_PRODUCER_ID_AT_HAND: unique symbol = Symbol('needs producer ID');
 
 export const refused = (error: ErrorName): ProducerAnswer => ({ error, producerId: -1, producerEpoch: -1 });

@@ -25,7 +25,7 @@ async function begun(settings: Partial<TransactionSettings> = {}) {
 
 const lines = (...text: string[]): string => text.join('\n');
 
-void test('no answer before its records are durable, and no marker before the decision is', async () => {
+void test('sends no response before its records are durable, and no marker before the prepare record is', async () => {
   const { world, t } = await open();
   await t.init('a');
   world.settlesAtOnce = false;
@@ -60,7 +60,7 @@ void test('no answer before its records are durable, and no marker before the de
   assert.equal(world.written.length, 1);
 });
 
-void test('a decision that is discarded has not happened: nothing is written, and it may be decided otherwise', async () => {
+void test('a discarded commit writes no markers and the transaction can still be aborted', async () => {
   const { world, t } = await begun();
   world.settlesAtOnce = false;
   const { id: producerId, epoch: producerEpoch } = t.producer('a');
@@ -92,7 +92,7 @@ void test('a decision that is discarded has not happened: nothing is written, an
   );
 });
 
-void test('while markers are not written the id is busy, whoever asks', async () => {
+void test('all requests get CONCURRENT_TRANSACTIONS until the markers are written', async () => {
   const { world, t } = await begun();
   world.writeMarker = ({ topic }) =>
     topic === 'payments' ? ErrorCode.NOT_LEADER_OR_FOLLOWER : ErrorCode.NONE;
@@ -133,10 +133,10 @@ void test('while markers are not written the id is busy, whoever asks', async ()
   await world.advance(2_000);
   await t.describe();
   assert.equal(t.read(), lines('describe', '  NONE CompleteCommit P1/1 begun'));
-  assert.equal(world.written.length, 2, 'what was written is not written again');
+  assert.equal(world.written.length, 2, 'written markers are not sent again');
 });
 
-void test('a restart resumes what is decided, in the next epoch of the coordinator, and waits for leaders', async () => {
+void test('a restart resumes prepared transactions with a new coordinator epoch and waits for partition leaders', async () => {
   const { world, t } = await begun();
   world.writeMarker = () => Promise.reject(new Error('cut off'));
   await t.commit('a');
@@ -148,7 +148,7 @@ void test('a restart resumes what is decided, in the next epoch of the coordinat
   t.read();
   await t.describe();
   assert.equal(t.read(), lines('describe', '  NONE PrepareCommit P1/1 begun orders-0 payments-1'));
-  assert.equal(world.delays.length > 0, true, 'it is told that the markers are overdue');
+  assert.equal(world.delays.length > 0, true, 'the delayed markers are reported');
   world.leaderOf = (topic) => (topic === 'orders' ? 1 : 2);
   await world.advance(2_000);
   await t.describe();
@@ -167,7 +167,7 @@ void test('a restart resumes what is decided, in the next epoch of the coordinat
   );
 });
 
-void test('a partition of a topic that was deleted needs no marker', async () => {
+void test('a partition of a deleted topic needs no marker', async () => {
   const { world, t } = await begun();
   world.topics.delete('payments');
   await t.abort('a');
@@ -179,7 +179,7 @@ void test('a partition of a topic that was deleted needs no marker', async () =>
   );
 });
 
-void test('who leads the coordinator no longer sends no more markers; who does begins again', async () => {
+void test('a coordinator stops sending markers when it resigns and resumes when it is elected', async () => {
   const { world, t } = await begun();
   world.writeMarker = () => ErrorCode.NOT_LEADER_OR_FOLLOWER;
   await t.commit('a');
@@ -198,7 +198,7 @@ void test('who leads the coordinator no longer sends no more markers; who does b
   assert.equal(t.read(), lines('describe', '  NONE CompleteCommit P1/1 begun'));
 });
 
-void test('the end that could not be stored is stored later', async () => {
+void test('retries writing the completion record after a failed append', async () => {
   const { world, t } = await begun();
   let refuse = true;
   world.writeMarker = () => {
@@ -215,7 +215,7 @@ void test('the end that could not be stored is stored later', async () => {
   assert.equal(t.read(), lines('describe', '  NONE CompleteCommit P1/1 begun'));
 });
 
-void test('nothing is coordinated while the log is read', async () => {
+void test('rejects requests with COORDINATOR_LOAD_IN_PROGRESS during loading', async () => {
   const { world, t } = await begun({ loadPatienceMs: 0 });
   world.coordinator.close();
   let loaded: () => void = () => {};
@@ -249,7 +249,7 @@ void test('nothing is coordinated while the log is read', async () => {
   assert.equal(t.read(), lines('list', '  NONE P1 Ongoing'));
 });
 
-void test('the time-out of a transaction counts from its beginning, over a restart too', async () => {
+void test('measures the transaction timeout from its start, across a restart', async () => {
   const { world, t } = await open({ abortTimedOutIntervalMs: 1_000 });
   await t.init('a', { timeout: 60_000 });
   await t.add('a', ['orders-0'], { version: 5 });
@@ -269,7 +269,7 @@ void test('the time-out of a transaction counts from its beginning, over a resta
   );
 });
 
-void test('of many that run out of time at once each that is decided gets its markers, though others could not be stored', async () => {
+void test('sends markers for each timed-out transaction that is stored, even if others are discarded', async () => {
   const { world, t } = await open({ abortTimedOutIntervalMs: 1_000 });
   world.log.maxBatchBytes = 250;
   for (const name of ['a', 'b', 'c']) {
@@ -281,7 +281,7 @@ void test('of many that run out of time at once each that is decided gets its ma
   world.log.settle(1);
   world.log.discard();
   await world.settle();
-  assert.equal(world.written.length, 1, 'of the first, which is decided');
+  assert.equal(world.written.length, 1, 'only the first abort is durable');
   await world.advance(2_000);
   assert.deepEqual(
     new Set(world.written.map(({ producerId }) => producerId)),
@@ -290,7 +290,7 @@ void test('of many that run out of time at once each that is decided gets its ma
   assert.equal(world.coordinator.pendingMarkers, 0);
 });
 
-void test('a transaction whose end does not fit into the log does not keep others open', async () => {
+void test('an abort record that exceeds the batch size does not block other aborts', async () => {
   const { world, t } = await open({ abortTimedOutIntervalMs: 1_000 });
   for (const [name, partitions] of [
     ['a', Array.from({ length: 50 }, (_, partition) => `__consumer_offsets-${partition}`)],
@@ -306,13 +306,13 @@ void test('a transaction whose end does not fit into the log does not keep other
     world.written.map(({ producerId }) => producerId),
     [t.producer('b').id],
   );
-  assert.match(String(world.errors[0]), /do not fit/);
+  assert.match(String(world.errors[0]), /exceed the maximum batch size/);
   world.log.maxBatchBytes = 1_000_000;
   await world.advance(6_000);
   assert.equal(world.written.length, 51);
 });
 
-void test('a clock that is set back while nobody runs does not keep a transaction open', async () => {
+void test('a transaction still times out if the clock is set back during a restart', async () => {
   const { world, t } = await open({ abortTimedOutIntervalMs: 1_000 });
   await t.init('a', { timeout: 60_000 });
   await t.add('a', ['orders-0'], { version: 5 });
@@ -324,7 +324,7 @@ void test('a clock that is set back while nobody runs does not keep a transactio
   assert.equal(t.read(), lines('describe', '  NONE CompleteAbort P1/1 begun'));
 });
 
-void test('a transaction that others coordinate has all the time of the world (KIP-939)', async () => {
+void test('a two-phase commit transaction never times out (KIP-939)', async () => {
   const { world, t } = await open({ twoPhaseCommit: true });
   await t.init('a', { version: 6, twoPhase: true });
   await t.add('a', ['orders-0'], { version: 5 });
@@ -336,7 +336,7 @@ void test('a transaction that others coordinate has all the time of the world (K
   assert.equal(t.read(), lines('describe', '  NONE Ongoing P1/0 begun orders-0'));
 });
 
-void test('ids that nobody uses are forgotten, those with a transaction are not', async () => {
+void test('expires unused IDs but not IDs with an open transaction', async () => {
   const { world, t } = await begun({ idExpirationMs: 3_600_000 * 5, twoPhaseCommit: true });
   const other = new TransactionTranscript(world.stage(), 'other');
   await other.init('b', { version: 6, twoPhase: true });
@@ -358,10 +358,10 @@ void test('ids that nobody uses are forgotten, those with a transaction are not'
   assert.equal(other.read(), lines('describe', '  NONE Ongoing P1/0 begun orders-0'));
   await world.restart();
   await t.describe();
-  assert.equal(t.read(), lines('describe', '  TRANSACTIONAL_ID_NOT_FOUND P2/0 0'), 'after a restart too');
+  assert.equal(t.read(), lines('describe', '  TRANSACTIONAL_ID_NOT_FOUND P2/0 0'), 'the ID stays expired after a restart');
 });
 
-void test('producer ids that are not at hand are waited for', async () => {
+void test('waits for a producer ID block when none is available', async () => {
   const { world, t } = await open();
   world.producerIdsAtHand = 0;
   await t.init('a');
@@ -370,7 +370,7 @@ void test('producer ids that are not at hand are waited for', async () => {
 });
 
 for (const limit of [{ maxIdsPerPartition: 1 }, { maxStoredBytes: 600 }])
-  void test(`as many ids as there may be, and no more: ${Object.keys(limit)[0]}`, async () => {
+  void test(`rejects new transactional IDs beyond the limit: ${Object.keys(limit)[0]}`, async () => {
     const { world, t } = await open(limit);
     await t.init('a');
     await t.init('b', { transactionalId: 'second' });
@@ -389,7 +389,7 @@ for (const limit of [{ maxIdsPerPartition: 1 }, { maxStoredBytes: 600 }])
     assert.deepEqual(world.errors, []);
   });
 
-void test('when ids take all the memory there is for them, unused ones are forgotten, and none that has or had a transaction', async () => {
+void test('at the memory limit, evicts unused IDs and keeps those that have or had a transaction', async () => {
   const { world, t } = await open({ maxStoredBytes: 20 * 32_600 });
   const used = new TransactionTranscript(world.stage(), 'used');
   await used.init('a');
@@ -412,7 +412,7 @@ void test('when ids take all the memory there is for them, unused ones are forgo
   assert.deepEqual(world.errors, []);
 });
 
-void test('partitions of transactions have an end too', async () => {
+void test('the memory limit also applies to added partitions', async () => {
   const { t } = await open({ maxStoredBytes: 800 });
   await t.init('a');
   await t.add('a', ['orders-0']);
@@ -420,7 +420,7 @@ void test('partitions of transactions have an end too', async () => {
   assert.match(t.read(), /orders-0\n.*NONE[^]*COORDINATOR_NOT_AVAILABLE/);
 });
 
-void test('under transaction.version 0 and 1 the coordinator itself ends transactions without the second epoch', async () => {
+void test('with transaction.version 0 and 1, a timeout abort bumps the epoch only once', async () => {
   for (const version of [0, 1]) {
     const { world, t } = await open({ abortTimedOutIntervalMs: 1_000 });
     world.transactionVersion = version;
@@ -446,7 +446,7 @@ void test('under transaction.version 0 and 1 the coordinator itself ends transac
   }
 });
 
-void test('a log that cannot be read leaves nobody coordinated, and says so', async () => {
+void test('a failed load rejects and later requests get NOT_COORDINATOR', async () => {
   const { world, t } = await open();
   const broken = new MemoryCoordinatorLog();
   broken.load = () => Promise.reject(new Error('corrupt'));
@@ -455,7 +455,7 @@ void test('a log that cannot be read leaves nobody coordinated, and says so', as
   assert.equal(t.read(), lines('a inits', '  NOT_COORDINATOR -'));
 });
 
-void test('a fenced producer is not taken for one whose answer was lost (Kafka 4.3.1 gives it the epoch of the next)', async () => {
+void test('does not mistake a fenced producer for a retry (Kafka 4.3.1 gives it the epoch of its successor)', async () => {
   const { t } = await open();
   await t.init('zombie');
   await t.init('next');
@@ -466,7 +466,7 @@ void test('a fenced producer is not taken for one whose answer was lost (Kafka 4
   assert.equal(t.read(), lines('zombie commits', '  PRODUCER_FENCED -'));
 });
 
-void test('the next transaction, begun before the last has ended, waits for that and for no longer than it should', async () => {
+void test('a new transaction waits for the previous one to complete, up to clientWaitsForEndMs', async () => {
   const { world, t } = await begun({ clientWaitsForEndMs: 50 });
   const held: (() => void)[] = [];
   world.writeMarker = () =>
@@ -492,7 +492,7 @@ void test('the next transaction, begun before the last has ended, waits for that
   await world.durable();
   assert.deepEqual(answers, []);
   await world.advance(50);
-  assert.deepEqual(answers, [ErrorCode.CONCURRENT_TRANSACTIONS], 'its time is up');
+  assert.deepEqual(answers, [ErrorCode.CONCURRENT_TRANSACTIONS], 'the wait has timed out');
   add();
   await world.durable();
   for (const write of held) write();

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
 import { TransactionEnds } from './transaction-ends.ts';
 
-test('everyone who waits for an id is told of its end, nobody of another', async () => {
+test('wakes all waiters of the completed ID and no others', async () => {
   const clock = new SimulatedClock();
   const ends = new TransactionEnds(clock);
   const waiting = [ends.next('a', 10), ends.next('a', 10), ends.next('b', 10)];
@@ -13,7 +13,7 @@ test('everyone who waits for an id is told of its end, nobody of another', async
   assert.deepEqual(await Promise.all(waiting), [true, true, false]);
 });
 
-test('who did not want to wait does not, and whose time is up is forgotten', async () => {
+test('resolves with false for a zero timeout or once the timeout expires', async () => {
   const clock = new SimulatedClock();
   const ends = new TransactionEnds(clock);
   assert.equal(await ends.next('a', 0), false);

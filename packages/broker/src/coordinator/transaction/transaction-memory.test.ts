@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { newTransaction } from './transaction.ts';
 import { transactionBytes } from './transaction-memory.ts';
 
-test('a partition that is the only one of its topic counts with the set and the name, as measured on the heap', () => {
+test('the estimate for single-partition topics covers the measured heap usage', () => {
   const partitions = new Map(
     Array.from({ length: 100 }, (_, index) => [`${index}`.padEnd(10), new Set([0])]),
   );

@@ -147,8 +147,8 @@ class Witness {
       const written = this.#written.get(nameOf(before)) ?? new Set();
       for (const [topic, partitions] of before.partitions)
         for (const partition of partitions)
-          assert(written.has(`${topic}-${partition}`), 'an end comes behind every marker');
-    } else assert(after === undefined || !isComplete(after.status), 'an end comes behind its decision');
+          assert(written.has(`${topic}-${partition}`), 'a Complete record follows all markers');
+    } else assert(after === undefined || !isComplete(after.status), 'a Complete record follows a Prepare record');
     if (after !== undefined) return;
     assert.notEqual(before.status, 'Ongoing');
     // Any producer may claim an expired ID.
@@ -160,10 +160,10 @@ class Witness {
       ({ status, producerId, producerEpoch }) =>
         isPrepared(status) && producerId === marker.producerId && producerEpoch === marker.producerEpoch,
     );
-    this.#must(decided !== undefined, 'a marker follows a durable decision');
+    this.#must(decided !== undefined, 'a marker follows a durable Prepare record');
     this.#must(
       (decided?.status === 'PrepareCommit') === marker.committed,
-      'no marker contradicts the decision',
+      'a marker matches the Prepare record',
     );
     if (this.mode === 'refused' || decided === undefined) return ErrorCode.NOT_LEADER_OR_FOLLOWER;
     // The coordinator cannot know whether the marker was written.
@@ -198,7 +198,7 @@ class Witness {
           durableRecords(this.#world.log).some(
             (known) => known.producerId === producerId && known.producerEpoch === producerEpoch,
           ),
-          'what is answered is durable',
+          'a successful response reflects durable state',
         );
         // A different producer ID means that the transactional ID had expired and was recreated.
         const generation = goesOn?.producerId === producerId ? goesOn.generation : this.#nextGeneration++;
@@ -251,7 +251,7 @@ class Witness {
         const durable = durableRecords(this.#world.log).filter((t) => t.transactionalId === transactionalId);
         assert(
           durable.some(({ status }) => wanted.includes(status)),
-          'what is answered is durable',
+          'a successful response reflects durable state',
         );
         if (version === 5)
           this.#held.set(slot, {
@@ -274,7 +274,7 @@ class Witness {
     answer
       .then((value) => {
         this.pending--;
-        assert(!fenced || value.errorCode !== ErrorCode.NONE, 'a producer that was fenced succeeds no more');
+        assert(!fenced || value.errorCode !== ErrorCode.NONE, 'a fenced producer never succeeds again');
         heard(value);
       })
       .catch((error: unknown) => this.violations.push(error));
@@ -351,7 +351,7 @@ async function take(world: TransactionWorld, witness: Witness, next: Step): Prom
   assert.deepEqual(witness.violations, []);
 }
 
-void test('whatever happens, a decision holds and the fenced stay fenced', async () => {
+void test('outcomes are final and fenced producers stay fenced under random failures', async () => {
   await fc.assert(
     fc.asyncProperty(
       fc.array(step, { maxLength: 60, size: 'max' }),
@@ -364,7 +364,7 @@ void test('whatever happens, a decision holds and the fenced stay fenced', async
         for (const next of steps) await take(world, witness, next);
 
         await world.durable();
-        assert.equal(witness.pending, 0, 'everything is answered');
+        assert.equal(witness.pending, 0, 'every request gets a response');
         // Let partitions accept markers again, optionally after a restart.
         witness.mode = 'written';
         if (restarted) {
@@ -375,11 +375,11 @@ void test('whatever happens, a decision holds and the fenced stay fenced', async
         assert.equal(world.coordinator.pendingMarkers, 0);
         for (const id of IDS) {
           const status = newest(world.log.records, id)?.status;
-          assert(status === undefined || !isPrepared(status), 'nothing stays decided for ever');
+          assert(status === undefined || !isPrepared(status), 'no transaction stays prepared');
         }
         const before = await describe(world);
         await world.restart();
-        assert.deepEqual(await describe(world), before, 'a restart finds what there was');
+        assert.deepEqual(await describe(world), before, 'a restart restores the same state');
         assert.deepEqual(witness.violations, []);
       },
     ),

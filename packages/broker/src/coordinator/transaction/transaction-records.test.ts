@@ -31,7 +31,7 @@ const anyTransaction: fc.Arbitrary<Transaction> = fc
     transaction.status === 'Empty' ? { ...transaction, partitions: new Map() } : transaction,
   );
 
-void test('a record says all that is stored', () => {
+void test('all persisted fields round-trip through a record', () => {
   fc.assert(
     fc.property(anyTransaction, (transaction) => {
       const read = readTransactionRecord(transactionRecord(transaction, 2));
@@ -44,7 +44,7 @@ void test('a record says all that is stored', () => {
   );
 });
 
-void test('under transaction.version 0 the record is that of Kafka before KIP-890, and says what it can', () => {
+void test('with transaction.version 0, writes the pre-KIP-890 format without the newer fields', () => {
   fc.assert(
     fc.property(anyTransaction, (transaction) => {
       const record = transactionRecord(transaction, 0);
@@ -60,7 +60,7 @@ void test('under transaction.version 0 the record is that of Kafka before KIP-89
   );
 });
 
-void test("bytes are Kafka's", () => {
+void test('produces the same bytes as Kafka', () => {
   // Expected bytes come from Kafka 4.3.1, which omits tagged fields that have their default value.
   const transaction: Transaction = {
     transactionalId: 'x',
@@ -84,7 +84,7 @@ void test("bytes are Kafka's", () => {
     '0001' + // version
       '0000000000000005' + // producer id
       '0003' + // epoch
-      '0000ea60' + // time-out
+      '0000ea60' + // timeout
       '01' + // Ongoing
       '02' + // one topic
       '07' +
@@ -105,7 +105,7 @@ void test("bytes are Kafka's", () => {
   );
 });
 
-void test('a null value forgets the id; a key that is not known is left alone', () => {
+void test('decodes tombstones and reports unknown key versions as "other"', () => {
   assert.deepEqual(readTransactionRecord(transactionTombstone('x')), {
     kind: 'transaction',
     transactionalId: 'x',
@@ -117,7 +117,7 @@ void test('a null value forgets the id; a key that is not known is left alone', 
   });
 });
 
-void test('any bytes are a record or a DecodeError', () => {
+void test('decoding corrupt bytes throws nothing but DecodeError', () => {
   fc.assert(
     fc.property(
       anyTransaction,

@@ -98,7 +98,7 @@ function transactionOf(transactionalId: string, value: TransactionLogValue): Tra
   if (status === undefined)
     throw new DecodeError(
       'transactionStatus',
-      `there is no state ${value.transactionStatus} of a transaction`,
+      `unknown transaction state ${value.transactionStatus}`,
       0,
     );
   return {

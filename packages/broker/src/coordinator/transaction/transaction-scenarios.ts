@@ -15,7 +15,7 @@ export type Scenario = (t: TransactionTranscript) => Promise<void>;
 const ORDERS = ['orders-0'];
 
 export const SCENARIOS: Readonly<Record<string, Scenario>> = {
-  'commits and aborts of a client that has its epoch raised': async (t) => {
+  'commits and aborts with epoch bumps (KIP-890)': async (t) => {
     await t.describe();
     await t.init('a');
     await t.describe();
@@ -41,7 +41,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     await t.abort('a', { version: 0 });
     await t.describe();
   },
-  'an end that is asked for again, with the epoch raised': async (t) => {
+  'a retried EndTxn with epoch bumps': async (t) => {
     await t.init('a');
     await t.commit('a');
     await t.abort('a', { epoch: -1 });
@@ -61,7 +61,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     await t.abort('a', { epoch: -2 });
     await t.abort('a');
   },
-  'an end that is asked for again, by an older client': async (t) => {
+  'a retried EndTxn from an older client': async (t) => {
     await t.init('a', { version: 3 });
     await t.commit('a', { version: 4 });
     await t.abort('a', { version: 4 });
@@ -76,7 +76,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     await t.commit('a', { version: 3, epoch: 1 });
     await t.commit('a', { version: 1, epoch: -1 });
   },
-  'a client that changes its version on the way': async (t) => {
+  'a client switches between EndTxn versions': async (t) => {
     await t.init('a');
     await t.add('a', ORDERS, { version: 5 });
     await t.commit('a', { version: 4 });
@@ -90,7 +90,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     await t.abort('a');
     await t.describe();
   },
-  'an abort of what never began': async (t) => {
+  'an abort without an open transaction': async (t) => {
     await t.init('a');
     await t.abort('a');
     await t.describe();
@@ -100,7 +100,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     await t.abort('b', { version: 4 });
     await t.abort('b', { version: 2 });
   },
-  'requests that do not fit': async (t) => {
+  'invalid requests are rejected': async (t) => {
     await t.add('nobody', ORDERS);
     await t.add('nobody', ORDERS, { version: 5 });
     await t.verify('nobody', ORDERS);
@@ -134,7 +134,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     await t.describe('');
     await t.describe('made up');
   },
-  'older versions know no fenced producers': async (t) => {
+  'older versions get INVALID_PRODUCER_EPOCH instead of PRODUCER_FENCED': async (t) => {
     await t.init('a');
     await t.init('b');
     for (const version of [0, 1, 2, 3, 4, 5]) await t.add('a', ORDERS, { version });
@@ -145,7 +145,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     await t.verify('a', ORDERS);
     await t.describe();
   },
-  'whoever begins anew aborts what was left open': async (t) => {
+  'InitProducerId aborts the open transaction': async (t) => {
     await t.init('a');
     await t.add('a', ORDERS, { version: 5 });
     await t.init('b');
@@ -160,7 +160,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     await t.commit('b');
     await t.describe();
   },
-  'whoever begins anew aborts what an older client left open': async (t) => {
+  'InitProducerId aborts a transaction left open by an older client': async (t) => {
     await t.init('a', { version: 2 });
     await t.add('a', ORDERS);
     await t.init('b', { version: 2 });
@@ -172,7 +172,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     await t.add('b', ORDERS);
     await t.commit('b', { version: 3 });
   },
-  'a producer goes on after an error': async (t) => {
+  'a producer recovers from an error (KIP-360)': async (t) => {
     await t.init('a');
     t.copy('a', 'first');
     await t.init('a', { expected: 'own' });
@@ -193,7 +193,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     await t.init('b', { expected: 'own' });
     await t.describe();
   },
-  'a new id with a producer of before': async (t) => {
+  'a new transactional ID with an existing producer ID': async (t) => {
     await t.init('a', { expected: { id: 123_456, epoch: 7 } });
     await t.init('a', { expected: 'own' });
   },
@@ -208,7 +208,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     await t.commit('a', { version: 4 });
     await t.verify('a', ORDERS);
   },
-  'a transaction that outlives its time-out': async (t) => {
+  'a transaction times out': async (t) => {
     await t.init('a', { timeout: 1_000 });
     await t.add('a', ORDERS, { version: 5 });
     await t.describe();
@@ -224,7 +224,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     await t.init('late', { expected: 'own' });
     await t.describe();
   },
-  'what is listed': async (t) => {
+  'ListTransactions filters': async (t) => {
     await t.list();
     await t.init('a');
     await t.init('other', { transactionalId: null });
@@ -248,7 +248,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     await t.commit('a', { version: 4 });
     await t.list({ states: ['CompleteCommit'], duration: 0 });
   },
-  'the epochs run out at an end': async (t) => {
+  'the epoch is exhausted at EndTxn': async (t) => {
     await t.init('a');
     await t.raise('a', 32_766);
     await t.add('a', ORDERS, { version: 5 });
@@ -262,7 +262,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     await t.abort('a');
     await t.describe();
   },
-  'the epochs run out at a beginning': async (t) => {
+  'the epoch is exhausted at InitProducerId': async (t) => {
     await t.init('a');
     await t.raise('a', 32_766);
     t.copy('a', 'last');
@@ -274,7 +274,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     await t.add('a', ORDERS, { version: 5 });
     await t.describe();
   },
-  'the epochs run out as a producer is fenced': async (t) => {
+  'the epoch is exhausted while a producer is fenced': async (t) => {
     await t.init('a');
     await t.raise('a', 32_766);
     await t.add('a', ORDERS, { version: 5 });
@@ -284,7 +284,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     await t.commit('a');
     await t.describe();
   },
-  'the epochs of an older client run out': async (t) => {
+  'the epoch of an older client is exhausted': async (t) => {
     await t.init('a');
     await t.raise('a', 32_765);
     await t.init('a', { version: 2 });

@@ -118,7 +118,7 @@ export class TransactionTranscript {
     );
     if (answer.errorCode === 0)
       this.#producers.set(name, { id: answer.producerId, epoch: answer.producerEpoch });
-    this.#answer(`${errorName(answer.errorCode)} ${this.#who(answer.producerId, answer.producerEpoch)}`);
+    this.#logResponse(`${errorName(answer.errorCode)} ${this.#who(answer.producerId, answer.producerEpoch)}`);
   }
 
   /** Advances the producer's epoch to `epoch`. */
@@ -162,7 +162,7 @@ export class TransactionTranscript {
       `${name} adds offsets${wording(options)}`,
       this.#stage.coordinator.addOffsetsToTxn(request, { apiVersion: options.version ?? 4 }),
     );
-    this.#answer(errorName(answer.errorCode));
+    this.#logResponse(errorName(answer.errorCode));
   }
 
   commit(name: string, options: ProducerOptions = {}): Promise<void> {
@@ -188,7 +188,7 @@ export class TransactionTranscript {
         )
         .toSorted();
       const open = state.transactionStartTimeMs > 0 ? ' begun' : ` ${state.transactionStartTimeMs}`;
-      this.#answer(
+      this.#logResponse(
         `${errorName(state.errorCode)} ${state.transactionState} ${this.#who(state.producerId, state.producerEpoch)} ${open} ${partitions.join(' ')}`,
       );
     }
@@ -217,7 +217,7 @@ export class TransactionTranscript {
       .filter(({ transactionalId }) => transactionalId === this.transactionalId)
       .map(({ producerId, transactionState }) => `${this.#who(producerId)} ${transactionState}`);
     const unknown = answer.unknownStateFilters.map((name) => `unknown ${name}`);
-    this.#answer([errorName(answer.errorCode), ...own, ...unknown].join(' '));
+    this.#logResponse([errorName(answer.errorCode), ...own, ...unknown].join(' '));
   }
 
   async #end(name: string, committed: boolean, options: ProducerOptions): Promise<void> {
@@ -230,7 +230,7 @@ export class TransactionTranscript {
     if (version >= 5 && answer.errorCode === 0)
       this.#producers.set(name, { id: answer.producerId, epoch: answer.producerEpoch });
     const next = version >= 5 ? ` ${this.#who(answer.producerId, answer.producerEpoch)}` : '';
-    this.#answer(`${errorName(answer.errorCode)}${next}`);
+    this.#logResponse(`${errorName(answer.errorCode)}${next}`);
   }
 
   async #addOrVerify(
@@ -253,7 +253,7 @@ export class TransactionTranscript {
       ),
     );
     const whole = answer.errorCode === 0 ? [] : [errorName(answer.errorCode)];
-    this.#answer([...whole, ...results.toSorted()].join(', '));
+    this.#logResponse([...whole, ...results.toSorted()].join(', '));
   }
 
   #fields(name: string, options: ProducerOptions) {
@@ -271,7 +271,7 @@ export class TransactionTranscript {
     return `P${this.#ids.indexOf(id) + 1}${epoch === undefined ? '' : `/${epoch}`}`;
   }
 
-  #answer(text: string): void {
+  #logResponse(text: string): void {
     this.#lines.push(`  ${text.trim().replaceAll(/ +/g, ' ')}`);
   }
 

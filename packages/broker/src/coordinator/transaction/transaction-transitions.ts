@@ -30,7 +30,7 @@ function moved(
 ): Transaction {
   assert(
     PREDECESSORS[status].includes(transaction.status),
-    `no transaction goes from ${transaction.status} to ${status}`,
+    `illegal transaction state transition from ${transaction.status} to ${status}`,
   );
   return {
     ...transaction,
@@ -61,7 +61,7 @@ export function raiseEpoch(
 ): Transaction | undefined {
   const { producerEpoch, lastProducerEpoch } = transaction;
   const raised = (last: number): Transaction => {
-    assert(!isEpochExhausted(producerEpoch), 'there are epochs left');
+    assert(!isEpochExhausted(producerEpoch), 'the producer epoch is exhausted');
     return moved(transaction, 'Empty', nowMs, {
       ...withoutTransaction(timeoutMs),
       producerEpoch: producerEpoch + 1,
@@ -143,7 +143,7 @@ export const fenceAndAbort = (transaction: Transaction, nowMs: number): Transact
 /** Moves to CompleteCommit or CompleteAbort after all markers are written. */
 export function complete(transaction: Transaction, nowMs: number): Transaction {
   const { status, nextProducerId, clientTransactionVersion } = transaction;
-  assert(isPrepared(status), 'a decision comes before its end');
+  assert(isPrepared(status), 'only a prepared transaction can complete');
   const replaced = clientTransactionVersion >= EPOCH_BUMP_VERSION && nextProducerId !== NO_PRODUCER_ID;
   return moved(transaction, status === 'PrepareCommit' ? 'CompleteCommit' : 'CompleteAbort', nowMs, {
     ...(replaced ? { producerId: nextProducerId, producerEpoch: 0 } : {}),

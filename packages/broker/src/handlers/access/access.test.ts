@@ -108,7 +108,7 @@ test('ignores the transactional id of a produce request without transactional ba
     assert.equal(responses[0]?.partitionResponses[0]?.errorCode, ErrorCode.NONE);
   }));
 
-test('produce and fetch: a denied topic is refused, the others go on', () =>
+test('Produce and Fetch fail for a denied topic and succeed for others', () =>
   withRules(async (client, cluster) => {
     assert.equal(await produced(client, 'closed'), ErrorCode.NONE);
     await deny(client, TOPIC, 'closed', AclOperation.WRITE);
@@ -140,11 +140,11 @@ test('produce and fetch: a denied topic is refused, the others go on', () =>
     });
     assert.ok(
       next.responses.some((topic) => topic.partitions[0]?.errorCode === ErrorCode.TOPIC_AUTHORIZATION_FAILED),
-      'a rule counts in a session that is older than it',
+      'a new ACL applies to an existing fetch session',
     );
   }));
 
-test('metadata: refused by name, left out of all, without a name by id; operations are those that are allowed', () =>
+test('Metadata denies named topics, omits them from the full list, and reports only allowed operations', () =>
   withRules(async (client, cluster) => {
     await rule(client, TOPIC, 'closed', AclOperation.ALL, PermissionType.ALLOW, 'User:somebody');
     await rule(client, TOPIC, 'open', AclOperation.READ);
@@ -192,7 +192,7 @@ test('metadata: refused by name, left out of all, without a name by id; operatio
     );
   }));
 
-test('topics are made and deleted by those who may', () =>
+test('creating and deleting topics requires the matching ACLs', () =>
   withRules(async (client) => {
     await rule(client, CLUSTER, 'kafka-cluster', AclOperation.ALTER);
     await rule(client, TOPIC, 'mine', AclOperation.CREATE);
@@ -216,7 +216,7 @@ test('topics are made and deleted by those who may', () =>
     assert.equal(deleted.responses[0]?.errorCode, ErrorCode.TOPIC_AUTHORIZATION_FAILED);
   }));
 
-test('groups: members, commits and lookers-on', () =>
+test('group membership, offsets and listing require group and topic ACLs', () =>
   withRules(async (client) => {
     const commit = (groupId: string) =>
       ask(
@@ -285,7 +285,7 @@ test('groups: members, commits and lookers-on', () =>
     );
   }));
 
-test('transactions and idempotence', () =>
+test('transactional and idempotent producers require their ACLs', () =>
   withRules(async (client) => {
     const init = (transactionalId: string | null) =>
       ask(client, initProducerIdRequest, initProducerIdResponse, {
@@ -307,7 +307,7 @@ test('transactions and idempotence', () =>
     assert.equal((await init(null)).errorCode, ErrorCode.CLUSTER_AUTHORIZATION_FAILED);
   }));
 
-test('configs belong to their resource; the operations of the cluster are those that are allowed', () =>
+test('DescribeConfigs checks each resource, and DescribeCluster reports only allowed operations', () =>
   withRules(async (client) => {
     await rule(client, CLUSTER, 'kafka-cluster', AclOperation.ALTER);
     await deny(client, TOPIC, 'closed', AclOperation.DESCRIBE_CONFIGS);
@@ -333,7 +333,7 @@ test('configs belong to their resource; the operations of the cluster are those 
     );
   }));
 
-test('brokers of the cluster end transactions whatever clients may not do', () =>
+test('inter-broker transaction markers are not subject to client ACLs', () =>
   withRules(async (client, cluster) => {
     await deny(client, CLUSTER, 'kafka-cluster', AclOperation.ALL);
     await createTopic(client, 'spread', 6);

@@ -20,12 +20,7 @@ import {
   type AlterReplicaLogDirsRequest,
   type AlterReplicaLogDirsResponse,
 } from '@moldau/protocol/generated/alter-replica-log-dirs.ts';
-import {
-  newAlterUserScramCredentialsResponse,
-  newAlterUserScramCredentialsResult,
-  type AlterUserScramCredentialsRequest,
-  type AlterUserScramCredentialsResponse,
-} from '@moldau/protocol/generated/alter-user-scram-credentials.ts';
+
 import {
   newDescribeClientQuotasResponse,
   type DescribeClientQuotasRequest,
@@ -45,12 +40,7 @@ import {
   type DescribeQuorumRequest,
   type DescribeQuorumResponse,
 } from '@moldau/protocol/generated/describe-quorum.ts';
-import {
-  newDescribeUserScramCredentialsResponse,
-  newDescribeUserScramCredentialsResult,
-  type DescribeUserScramCredentialsRequest,
-  type DescribeUserScramCredentialsResponse,
-} from '@moldau/protocol/generated/describe-user-scram-credentials.ts';
+
 import {
   newElectLeadersResponse,
   newPartitionResult,
@@ -89,10 +79,10 @@ import { CLUSTER_OPERATIONS } from '../authorized-operations.ts';
 import type { Asking, Guard } from './guard.ts';
 import { CLUSTER_REFUSED } from './refusal-text.ts';
 
-const REFUSED = { errorCode: ErrorCode.CLUSTER_AUTHORIZATION_FAILED, errorMessage: CLUSTER_REFUSED };
+export const REFUSED = { errorCode: ErrorCode.CLUSTER_AUTHORIZATION_FAILED, errorMessage: CLUSTER_REFUSED };
 
 /** Creates a guard that requires `operation` on the cluster. */
-function needs<Request, Response>(
+export function needs<Request, Response>(
   operation: number,
   refuse: (request: Request) => Response,
 ): Guard<Request, Response> {
@@ -100,7 +90,7 @@ function needs<Request, Response>(
     asking.cluster(operation) ? { allowed: request } : { refused: refuse(request) };
 }
 
-export const alterClientQuotas = needs<AlterClientQuotasRequest, AlterClientQuotasResponse>(
+export const alterClientQuotasGuard = needs<AlterClientQuotasRequest, AlterClientQuotasResponse>(
   AclOperation.ALTER_CONFIGS,
   ({ entries }) =>
     newAlterClientQuotasResponse({
@@ -108,12 +98,12 @@ export const alterClientQuotas = needs<AlterClientQuotasRequest, AlterClientQuot
     }),
 );
 
-export const describeClientQuotas = needs<DescribeClientQuotasRequest, DescribeClientQuotasResponse>(
+export const describeClientQuotasGuard = needs<DescribeClientQuotasRequest, DescribeClientQuotasResponse>(
   AclOperation.DESCRIBE_CONFIGS,
   () => newDescribeClientQuotasResponse({ ...REFUSED, entries: null }),
 );
 
-export const alterPartitionReassignments = needs<
+export const alterPartitionReassignmentsGuard = needs<
   AlterPartitionReassignmentsRequest,
   AlterPartitionReassignmentsResponse
 >(AclOperation.ALTER, ({ topics }) =>
@@ -126,12 +116,12 @@ export const alterPartitionReassignments = needs<
   }),
 );
 
-export const listPartitionReassignments = needs<
+export const listPartitionReassignmentsGuard = needs<
   ListPartitionReassignmentsRequest,
   ListPartitionReassignmentsResponse
 >(AclOperation.DESCRIBE, () => newListPartitionReassignmentsResponse(REFUSED));
 
-export const alterReplicaLogDirs = needs<AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse>(
+export const alterReplicaLogDirsGuard = needs<AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse>(
   AclOperation.ALTER,
   ({ dirs }) =>
     newAlterReplicaLogDirsResponse({
@@ -148,17 +138,17 @@ export const alterReplicaLogDirs = needs<AlterReplicaLogDirsRequest, AlterReplic
     }),
 );
 
-export const describeLogDirs = needs<DescribeLogDirsRequest, DescribeLogDirsResponse>(
+export const describeLogDirsGuard = needs<DescribeLogDirsRequest, DescribeLogDirsResponse>(
   AclOperation.DESCRIBE,
   () => newDescribeLogDirsResponse({ errorCode: REFUSED.errorCode }),
 );
 
-export const describeQuorum = needs<DescribeQuorumRequest, DescribeQuorumResponse>(
+export const describeQuorumGuard = needs<DescribeQuorumRequest, DescribeQuorumResponse>(
   AclOperation.DESCRIBE,
   () => newDescribeQuorumResponse(REFUSED),
 );
 
-export const electLeaders = needs<ElectLeadersRequest, ElectLeadersResponse>(
+export const electLeadersGuard = needs<ElectLeadersRequest, ElectLeadersResponse>(
   AclOperation.ALTER,
   ({ topicPartitions }) =>
     newElectLeadersResponse({
@@ -172,48 +162,31 @@ export const electLeaders = needs<ElectLeadersRequest, ElectLeadersResponse>(
     }),
 );
 
-export const listConfigResources = needs<ListConfigResourcesRequest, ListConfigResourcesResponse>(
+export const listConfigResourcesGuard = needs<ListConfigResourcesRequest, ListConfigResourcesResponse>(
   AclOperation.DESCRIBE_CONFIGS,
   () => newListConfigResourcesResponse({ errorCode: REFUSED.errorCode }),
 );
 
-export const unregisterBroker = needs<UnregisterBrokerRequest, UnregisterBrokerResponse>(
+export const unregisterBrokerGuard = needs<UnregisterBrokerRequest, UnregisterBrokerResponse>(
   AclOperation.ALTER,
   () => newUnregisterBrokerResponse(REFUSED),
 );
 
-export const unregisterController = needs<UnregisterControllerRequest, UnregisterControllerResponse>(
+export const unregisterControllerGuard = needs<UnregisterControllerRequest, UnregisterControllerResponse>(
   AclOperation.ALTER,
   () => newUnregisterControllerResponse(REFUSED),
 );
 
-export const updateFeatures = needs<UpdateFeaturesRequest, UpdateFeaturesResponse>(AclOperation.ALTER, () =>
+export const updateFeaturesGuard = needs<UpdateFeaturesRequest, UpdateFeaturesResponse>(AclOperation.ALTER, () =>
   newUpdateFeaturesResponse(REFUSED),
 );
 
-export const alterUserScramCredentials = needs<
-  AlterUserScramCredentialsRequest,
-  AlterUserScramCredentialsResponse
->(AclOperation.ALTER, ({ deletions, upsertions }) =>
-  newAlterUserScramCredentialsResponse({
-    results: [...new Set([...deletions, ...upsertions].map(({ name }) => name))].map((user) =>
-      newAlterUserScramCredentialsResult({ ...REFUSED, user }),
-    ),
-  }),
-);
 
-export const describeUserScramCredentials = needs<
-  DescribeUserScramCredentialsRequest,
-  DescribeUserScramCredentialsResponse
->(AclOperation.DESCRIBE, () =>
-  newDescribeUserScramCredentialsResponse({
-    ...REFUSED,
-    results: [newDescribeUserScramCredentialsResult({ errorCode: REFUSED.errorCode })],
-  }),
-);
+
+
 
 /** Any client may list the brokers. Only the authorized operations are filtered. */
-export const describeCluster: Guard<DescribeClusterRequest, DescribeClusterResponse> = (asking, request) => ({
+export const describeClusterGuard: Guard<DescribeClusterRequest, DescribeClusterResponse> = (asking, request) => ({
   allowed: request,
   finish(response) {
     if (!request.includeClusterAuthorizedOperations) return;

@@ -55,7 +55,7 @@ function refusalOf({ resourceType, resourceName }: Resource) {
   }
 }
 
-export const describeConfigs: Guard<DescribeConfigsRequest, DescribeConfigsResponse> = (asking, request) => {
+export const describeConfigsGuard: Guard<DescribeConfigsRequest, DescribeConfigsResponse> = (asking, request) => {
   const { kept, refused } = split(request.resources, (resource) =>
     may(asking, AclOperation.DESCRIBE_CONFIGS, resource),
   );
@@ -66,7 +66,7 @@ export const describeConfigs: Guard<DescribeConfigsRequest, DescribeConfigsRespo
   };
 };
 
-export const alterConfigs: Guard<AlterConfigsRequest, AlterConfigsResponse> = (asking, request) => {
+export const alterConfigsGuard: Guard<AlterConfigsRequest, AlterConfigsResponse> = (asking, request) => {
   const { kept, refused } = split(request.resources, (resource) =>
     may(asking, AclOperation.ALTER_CONFIGS, resource),
   );
@@ -77,7 +77,7 @@ export const alterConfigs: Guard<AlterConfigsRequest, AlterConfigsResponse> = (a
   };
 };
 
-export const incrementalAlterConfigs: Guard<
+export const incrementalAlterConfigsGuard: Guard<
   IncrementalAlterConfigsRequest,
   IncrementalAlterConfigsResponse
 > = (asking, request) => {

@@ -18,7 +18,7 @@ import { GROUP_REFUSED, TOPICS_REFUSED } from './refusal-text.ts';
 
 const errorCode = ErrorCode.GROUP_AUTHORIZATION_FAILED;
 
-export const consumerGroupHeartbeat: Guard<ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse> = (
+export const consumerGroupHeartbeatGuard: Guard<ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse> = (
   asking,
   request,
 ) => {
@@ -34,7 +34,7 @@ export const consumerGroupHeartbeat: Guard<ConsumerGroupHeartbeatRequest, Consum
       };
 };
 
-export const consumerGroupDescribe = describedGroupsGuard<
+export const consumerGroupDescribeGuard = describedGroupsGuard<
   ConsumerGroupDescribeRequest,
   DescribedGroup,
   ConsumerGroupDescribeResponse

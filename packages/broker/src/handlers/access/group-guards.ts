@@ -50,24 +50,24 @@ function member<Request extends { readonly groupId: string }, Response>(
       : { refused: refuse(request, asking.context) };
 }
 
-export const joinGroup = member<JoinGroupRequest, JoinGroupResponse>(({ memberId }, { apiVersion }) =>
+export const joinGroupGuard = member<JoinGroupRequest, JoinGroupResponse>(({ memberId }, { apiVersion }) =>
   newJoinGroupResponse({
     errorCode,
     memberId,
     protocolName: apiVersion < NO_PROTOCOL_VERSION ? '' : null,
   }),
 );
-export const syncGroup = member<SyncGroupRequest, SyncGroupResponse>(() =>
+export const syncGroupGuard = member<SyncGroupRequest, SyncGroupResponse>(() =>
   newSyncGroupResponse({ errorCode }),
 );
-export const heartbeat = member<HeartbeatRequest, HeartbeatResponse>(() =>
+export const heartbeatGuard = member<HeartbeatRequest, HeartbeatResponse>(() =>
   newHeartbeatResponse({ errorCode }),
 );
-export const leaveGroup = member<LeaveGroupRequest, LeaveGroupResponse>(() =>
+export const leaveGroupGuard = member<LeaveGroupRequest, LeaveGroupResponse>(() =>
   newLeaveGroupResponse({ errorCode }),
 );
 
-export const describeGroups: Guard<DescribeGroupsRequest, DescribeGroupsResponse> = (asking, request) => {
+export const describeGroupsGuard: Guard<DescribeGroupsRequest, DescribeGroupsResponse> = (asking, request) => {
   const { kept, refused } = split(request.groups, (group) => asking.group(AclOperation.DESCRIBE, group));
   return {
     allowed: { ...request, groups: kept },
@@ -88,7 +88,7 @@ export const describeGroups: Guard<DescribeGroupsRequest, DescribeGroupsResponse
   };
 };
 
-export const deleteGroups: Guard<DeleteGroupsRequest, DeleteGroupsResponse> = (asking, request) => {
+export const deleteGroupsGuard: Guard<DeleteGroupsRequest, DeleteGroupsResponse> = (asking, request) => {
   const { kept, refused } = split(request.groupsNames, (group) => asking.group(AclOperation.DELETE, group));
   return {
     allowed: { ...request, groupsNames: kept },
@@ -98,7 +98,7 @@ export const deleteGroups: Guard<DeleteGroupsRequest, DeleteGroupsResponse> = (a
 };
 
 /** A client with DESCRIBE on the cluster sees all groups. Others see the groups that they may describe. */
-export const listGroups: Guard<ListGroupsRequest, ListGroupsResponse> = (asking, request) =>
+export const listGroupsGuard: Guard<ListGroupsRequest, ListGroupsResponse> = (asking, request) =>
   asking.cluster(AclOperation.DESCRIBE)
     ? { allowed: request }
     : {

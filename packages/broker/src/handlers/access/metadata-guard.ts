@@ -23,7 +23,7 @@ export const TOPIC_IDS_VERSION = 12;
 export const requestedName = ({ name, topicId }: MetadataRequestTopic): string | null =>
   isZeroUuid(topicId) ? name : null;
 
-export const metadata: Guard<MetadataRequest, MetadataResponse> = (asking, request) => {
+export const metadataGuard: Guard<MetadataRequest, MetadataResponse> = (asking, request) => {
   const { kept, refused } = split(request.topics ?? [], (topic) => mayAsk(asking, request, topic));
   // The name is nullable only in versions that support topic ids.
   const hiddenName = asking.context.apiVersion >= TOPIC_IDS_VERSION ? null : '';

@@ -47,7 +47,7 @@ function nameOf(
   return byId ? asking.services.metadata.image.topicNamesById.get(uuidToString(topicId)) : name;
 }
 
-export const offsetCommit: Guard<OffsetCommitRequest, OffsetCommitResponse> = (asking, request) => {
+export const offsetCommitGuard: Guard<OffsetCommitRequest, OffsetCommitResponse> = (asking, request) => {
   const refusalOf = ({ name, topicId, partitions }: OffsetCommitRequestTopic, errorCode: ErrorCode) => ({
     name,
     topicId,
@@ -69,7 +69,7 @@ export const offsetCommit: Guard<OffsetCommitRequest, OffsetCommitResponse> = (a
   };
 };
 
-export const txnOffsetCommit: Guard<TxnOffsetCommitRequest, TxnOffsetCommitResponse> = (asking, request) => {
+export const txnOffsetCommitGuard: Guard<TxnOffsetCommitRequest, TxnOffsetCommitResponse> = (asking, request) => {
   const refusalOf = ({ name, topicId, partitions }: TxnOffsetCommitRequestTopic, errorCode: ErrorCode) => ({
     name,
     topicId,
@@ -96,7 +96,7 @@ export const txnOffsetCommit: Guard<TxnOffsetCommitRequest, TxnOffsetCommitRespo
   };
 };
 
-export const offsetDelete: Guard<OffsetDeleteRequest, OffsetDeleteResponse> = (asking, request) => {
+export const offsetDeleteGuard: Guard<OffsetDeleteRequest, OffsetDeleteResponse> = (asking, request) => {
   if (!asking.group(AclOperation.DELETE, request.groupId))
     return { refused: newOffsetDeleteResponse({ errorCode: ErrorCode.GROUP_AUTHORIZATION_FAILED }) };
   const { kept, refused } = split(request.topics, ({ name }) => asking.topic(AclOperation.READ, name));
@@ -113,7 +113,7 @@ export const offsetDelete: Guard<OffsetDeleteRequest, OffsetDeleteResponse> = (a
   };
 };
 
-export const offsetFetch: Guard<OffsetFetchRequest, OffsetFetchResponse> = (asking, request) =>
+export const offsetFetchGuard: Guard<OffsetFetchRequest, OffsetFetchResponse> = (asking, request) =>
   asking.context.apiVersion >= FETCH_GROUPS_VERSION ? ofGroups(asking, request) : ofGroup(asking, request);
 
 const REFUSED_OFFSET = { committedOffset: -1, errorCode: ErrorCode.TOPIC_AUTHORIZATION_FAILED };

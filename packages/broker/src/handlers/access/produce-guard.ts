@@ -17,7 +17,7 @@ import { TOPIC_REFUSED, TRANSACTIONAL_ID_REFUSED } from './refusal-text.ts';
 /** From this version, topics are identified by ID. */
 const TOPIC_IDS_VERSION = 13;
 
-export const produce: Guard<ProduceRequest, ProduceResponse> = (asking, request) => {
+export const produceGuard: Guard<ProduceRequest, ProduceResponse> = (asking, request) => {
   const { transactionalId } = request;
   const { topicNamesById } = asking.services.metadata.image;
   // As in Kafka, the id matters only for transactional batches. A client may send an empty id for "none".

@@ -32,7 +32,7 @@ const topicsOf = (cluster: SimulatedCluster): string[] => [
   ...cluster.running.brokers[0]!.services.metadata.image.topics.keys(),
 ];
 
-test('to ask for a topic does not make it, in any version, for who may not', () =>
+test('a denied Metadata request does not auto-create the topic in any version', () =>
   simulate({ settings }, async (cluster) => {
     const alice = await asAlice(cluster);
     for (let version = 0; version <= metadataRequest.highestVersion; version++) {
@@ -49,7 +49,7 @@ test('to ask for a topic does not make it, in any version, for who may not', () 
     assert.deepEqual(topicsOf(cluster), []);
   }));
 
-test('who may only describe a topic does not delete it while it is being made', () =>
+test('a client with only DESCRIBE cannot delete a topic that is being created concurrently', () =>
   simulate({ settings }, async (cluster) => {
     const [admin, alice] = [await cluster.connect(), await asAlice(cluster)];
     const { patternType: resourcePatternType, ...rule } = aclOf({ operation: AclOperation.DESCRIBE });

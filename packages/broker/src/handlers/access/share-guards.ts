@@ -29,17 +29,17 @@ import { CLUSTER_REFUSED, GROUP_REFUSED, TOPICS_REFUSED } from './refusal-text.t
 
 const errorCode = ErrorCode.GROUP_AUTHORIZATION_FAILED;
 
-export const shareFetch: Guard<ShareFetchRequest, ShareFetchResponse> = (asking, request) =>
+export const shareFetchGuard: Guard<ShareFetchRequest, ShareFetchResponse> = (asking, request) =>
   asking.group(AclOperation.READ, request.groupId ?? '')
     ? { allowed: request }
     : { refused: newShareFetchResponse({ errorCode }) };
 
-export const shareAcknowledge: Guard<ShareAcknowledgeRequest, ShareAcknowledgeResponse> = (asking, request) =>
+export const shareAcknowledgeGuard: Guard<ShareAcknowledgeRequest, ShareAcknowledgeResponse> = (asking, request) =>
   asking.group(AclOperation.READ, request.groupId ?? '')
     ? { allowed: request }
     : { refused: newShareAcknowledgeResponse({ errorCode }) };
 
-export const shareGroupHeartbeat: Guard<ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse> = (
+export const shareGroupHeartbeatGuard: Guard<ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse> = (
   asking,
   request,
 ) => {
@@ -53,7 +53,7 @@ export const shareGroupHeartbeat: Guard<ShareGroupHeartbeatRequest, ShareGroupHe
     : { refused: newShareGroupHeartbeatResponse({ errorCode: ErrorCode.TOPIC_AUTHORIZATION_FAILED }) };
 };
 
-export const shareGroupDescribe = describedGroupsGuard<
+export const shareGroupDescribeGuard = describedGroupsGuard<
   ShareGroupDescribeRequest,
   DescribedGroup,
   ShareGroupDescribeResponse

@@ -25,7 +25,7 @@ import { GROUP_REFUSED, TOPIC_REFUSED } from './refusal-text.ts';
 const errorCode = ErrorCode.GROUP_AUTHORIZATION_FAILED;
 const NO_TOPIC = { errorCode: ErrorCode.TOPIC_AUTHORIZATION_FAILED, errorMessage: TOPIC_REFUSED };
 
-export const describeShareGroupOffsets: Guard<
+export const describeShareGroupOffsetsGuard: Guard<
   DescribeShareGroupOffsetsRequest,
   DescribeShareGroupOffsetsResponse
 > = (asking, request) => {
@@ -60,7 +60,7 @@ export const describeShareGroupOffsets: Guard<
   };
 };
 
-export const alterShareGroupOffsets: Guard<AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse> = (
+export const alterShareGroupOffsetsGuard: Guard<AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse> = (
   asking,
   request,
 ) => {
@@ -84,7 +84,7 @@ export const alterShareGroupOffsets: Guard<AlterShareGroupOffsetsRequest, AlterS
   };
 };
 
-export const deleteShareGroupOffsets: Guard<
+export const deleteShareGroupOffsetsGuard: Guard<
   DeleteShareGroupOffsetsRequest,
   DeleteShareGroupOffsetsResponse
 > = (asking, request) => {

@@ -22,7 +22,7 @@ import { AclOperation } from '../../image/acl-binding.ts';
 import { describedGroupsGuard } from './described-groups-guard.ts';
 import type { Guard } from './guard.ts';
 
-export const streamsGroupHeartbeat: Guard<StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse> = (
+export const streamsGroupHeartbeatGuard: Guard<StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse> = (
   asking,
   request,
 ) => {
@@ -34,7 +34,7 @@ export const streamsGroupHeartbeat: Guard<StreamsGroupHeartbeatRequest, StreamsG
     : refused(ErrorCode.TOPIC_AUTHORIZATION_FAILED);
 };
 
-export const streamsGroupTopologyDescriptionUpdate: Guard<
+export const streamsGroupTopologyDescriptionUpdateGuard: Guard<
   StreamsGroupTopologyDescriptionUpdateRequest,
   StreamsGroupTopologyDescriptionUpdateResponse
 > = (asking, request) =>
@@ -47,7 +47,7 @@ export const streamsGroupTopologyDescriptionUpdate: Guard<
         }),
       };
 
-export const streamsGroupDescribe = describedGroupsGuard<
+export const streamsGroupDescribeGuard = describedGroupsGuard<
   StreamsGroupDescribeRequest,
   DescribedGroup,
   StreamsGroupDescribeResponse

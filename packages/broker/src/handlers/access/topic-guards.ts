@@ -34,18 +34,8 @@ import {
   type DescribeTopicPartitionsResponse,
 } from '@moldau/protocol/generated/describe-topic-partitions.ts';
 import { ErrorCode, errorMessage } from '@moldau/protocol/generated/errors.ts';
-import {
-  newListOffsetsPartitionResponse,
-  newListOffsetsTopicResponse,
-  type ListOffsetsRequest,
-  type ListOffsetsResponse,
-} from '@moldau/protocol/generated/list-offsets.ts';
-import {
-  newEpochEndOffset,
-  newOffsetForLeaderTopicResult,
-  type OffsetForLeaderEpochRequest,
-  type OffsetForLeaderEpochResponse,
-} from '@moldau/protocol/generated/offset-for-leader-epoch.ts';
+
+
 import { isZeroUuid, uuidToString } from '@moldau/protocol/uuid.ts';
 import { AclOperation, ResourceType } from '../../image/acl-binding.ts';
 import { TOPIC_OPERATIONS } from '../authorized-operations.ts';
@@ -58,7 +48,7 @@ const inWords = (code: ErrorCode) => ({ errorCode: code, errorMessage: errorMess
 const UNKNOWN_NAME = inWords(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
 const UNKNOWN_ID = inWords(ErrorCode.UNKNOWN_TOPIC_ID);
 
-export const createTopics: Guard<CreateTopicsRequest, CreateTopicsResponse> = (asking, request) => {
+export const createTopicsGuard: Guard<CreateTopicsRequest, CreateTopicsResponse> = (asking, request) => {
   const creates = asking.cluster(AclOperation.CREATE);
   const { kept, refused } = split(
     request.topics,
@@ -83,7 +73,7 @@ export const createTopics: Guard<CreateTopicsRequest, CreateTopicsResponse> = (a
   };
 };
 
-export const createPartitions: Guard<CreatePartitionsRequest, CreatePartitionsResponse> = (
+export const createPartitionsGuard: Guard<CreatePartitionsRequest, CreatePartitionsResponse> = (
   asking,
   request,
 ) => {
@@ -99,7 +89,7 @@ export const createPartitions: Guard<CreatePartitionsRequest, CreatePartitionsRe
  * DELETE on the cluster covers all topics. Only a client that may describe a topic learns that it does not
  * exist.
  */
-export const deleteTopics: Guard<DeleteTopicsRequest, DeleteTopicsResponse> = (asking, request) => {
+export const deleteTopicsGuard: Guard<DeleteTopicsRequest, DeleteTopicsResponse> = (asking, request) => {
   const { topics, topicNamesById } = asking.services.metadata.image;
   const deletesAll = asking.cluster(AclOperation.DELETE);
   const deletes = (name: string): boolean => deletesAll || asking.topic(AclOperation.DELETE, name);
@@ -128,7 +118,7 @@ export const deleteTopics: Guard<DeleteTopicsRequest, DeleteTopicsResponse> = (a
   };
 };
 
-export const deleteRecords: Guard<DeleteRecordsRequest, DeleteRecordsResponse> = (asking, request) => {
+export const deleteRecordsGuard: Guard<DeleteRecordsRequest, DeleteRecordsResponse> = (asking, request) => {
   const { kept, refused } = split(request.topics, ({ name }) => asking.topic(AclOperation.DELETE, name));
   const refusals = refused.map(({ name, partitions }) =>
     newDeleteRecordsTopicResult({
@@ -144,44 +134,11 @@ export const deleteRecords: Guard<DeleteRecordsRequest, DeleteRecordsResponse> =
   };
 };
 
-export const listOffsets: Guard<ListOffsetsRequest, ListOffsetsResponse> = (asking, request) => {
-  const { kept, refused } = split(request.topics, ({ name }) => asking.topic(AclOperation.DESCRIBE, name));
-  const refusals = refused.map(({ name, partitions }) =>
-    newListOffsetsTopicResponse({
-      name,
-      partitions: partitions.map(({ partitionIndex }) =>
-        newListOffsetsPartitionResponse({ partitionIndex, errorCode }),
-      ),
-    }),
-  );
-  return {
-    allowed: { ...request, topics: kept },
-    finish: ({ topics }) => void topics.push(...refusals),
-  };
-};
 
-export const offsetForLeaderEpoch: Guard<OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse> = (
-  asking,
-  request,
-) => {
-  const isBroker = asking.cluster(AclOperation.CLUSTER_ACTION);
-  const { kept, refused } = split(
-    request.topics,
-    ({ topic }) => isBroker || asking.topic(AclOperation.DESCRIBE, topic),
-  );
-  const refusals = refused.map(({ topic, partitions }) =>
-    newOffsetForLeaderTopicResult({
-      topic,
-      partitions: partitions.map(({ partition }) => newEpochEndOffset({ partition, errorCode })),
-    }),
-  );
-  return {
-    allowed: { ...request, topics: kept },
-    finish: ({ topics }) => void topics.push(...refusals),
-  };
-};
 
-export const describeProducers: Guard<DescribeProducersRequest, DescribeProducersResponse> = (
+
+
+export const describeProducersGuard: Guard<DescribeProducersRequest, DescribeProducersResponse> = (
   asking,
   request,
 ) => {
@@ -200,7 +157,7 @@ export const describeProducers: Guard<DescribeProducersRequest, DescribeProducer
   };
 };
 
-export const describeTopicPartitions: Guard<
+export const describeTopicPartitionsGuard: Guard<
   DescribeTopicPartitionsRequest,
   DescribeTopicPartitionsResponse
 > = (asking, request) => {

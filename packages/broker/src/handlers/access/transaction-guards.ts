@@ -24,12 +24,7 @@ import {
   type EndTxnResponse,
 } from '@moldau/protocol/generated/end-txn.ts';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import {
-  newCoordinator,
-  newFindCoordinatorResponse,
-  type FindCoordinatorRequest,
-  type FindCoordinatorResponse,
-} from '@moldau/protocol/generated/find-coordinator.ts';
+
 import {
   newInitProducerIdResponse,
   type InitProducerIdRequest,
@@ -49,47 +44,17 @@ import {
 } from '@moldau/protocol/generated/write-txn-markers.ts';
 import { AclOperation } from '../../image/acl-binding.ts';
 import { split, type Asking, type Guard } from './guard.ts';
-import { CLUSTER_REFUSED, GROUP_REFUSED, TRANSACTIONAL_ID_REFUSED } from './refusal-text.ts';
+
 
 /** From this version, only brokers send AddPartitionsToTxn. */
 const BROKERS_VERSION = 4;
-const BATCHED_VERSION = 4;
-const GROUP = 0;
-const TRANSACTION = 1;
-const SHARE = 2;
-const COORDINATOR_DENIED = [
-  { errorCode: ErrorCode.GROUP_AUTHORIZATION_FAILED, errorMessage: GROUP_REFUSED },
-  { errorCode: ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, errorMessage: TRANSACTIONAL_ID_REFUSED },
-  { errorCode: ErrorCode.CLUSTER_AUTHORIZATION_FAILED, errorMessage: CLUSTER_REFUSED },
-] as const;
 
-export const findCoordinator: Guard<FindCoordinatorRequest, FindCoordinatorResponse> = (asking, request) => {
-  const { keyType } = request;
-  const may = (key: string): boolean => {
-    if (keyType === GROUP) return asking.group(AclOperation.DESCRIBE, key);
-    if (keyType === TRANSACTION) return asking.transactionalId(AclOperation.DESCRIBE, key);
-    return keyType !== SHARE || asking.cluster(AclOperation.CLUSTER_ACTION);
-  };
-  const refusal = COORDINATOR_DENIED[keyType];
-  if (asking.context.apiVersion < BATCHED_VERSION) {
-    if (may(request.key)) return { allowed: request };
-    return { refused: newFindCoordinatorResponse({ ...refusal, nodeId: -1, host: '', port: -1 }) };
-  }
-  const { kept, refused } = split(request.coordinatorKeys, may);
-  return {
-    allowed: { ...request, coordinatorKeys: kept },
-    finish: ({ coordinators }) =>
-      void coordinators.push(
-        ...refused.map((key) => newCoordinator({ ...refusal, key, nodeId: -1, host: '', port: -1 })),
-      ),
-  };
-};
 
 /**
  * An idempotent producer without a transactional ID needs WRITE on any topic (KIP-679) or IDEMPOTENT_WRITE on
  * the cluster.
  */
-export const initProducerId: Guard<InitProducerIdRequest, InitProducerIdResponse> = (asking, request) => {
+export const initProducerIdGuard: Guard<InitProducerIdRequest, InitProducerIdResponse> = (asking, request) => {
   const refuse = (errorCode: ErrorCode) => ({
     refused: newInitProducerIdResponse({ errorCode, producerId: -1, producerEpoch: -1 }),
   });
@@ -103,7 +68,7 @@ export const initProducerId: Guard<InitProducerIdRequest, InitProducerIdResponse
     : refuse(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED);
 };
 
-export const addPartitionsToTxn: Guard<AddPartitionsToTxnRequest, AddPartitionsToTxnResponse> = (
+export const addPartitionsToTxnGuard: Guard<AddPartitionsToTxnRequest, AddPartitionsToTxnResponse> = (
   asking,
   request,
 ) => (asking.context.apiVersion >= BROKERS_VERSION ? byBroker(asking, request) : byClient(asking, request));
@@ -140,7 +105,7 @@ const byClient: Guard<AddPartitionsToTxnRequest, AddPartitionsToTxnResponse> = (
   };
 };
 
-export const addOffsetsToTxn: Guard<AddOffsetsToTxnRequest, AddOffsetsToTxnResponse> = (asking, request) => {
+export const addOffsetsToTxnGuard: Guard<AddOffsetsToTxnRequest, AddOffsetsToTxnResponse> = (asking, request) => {
   const refuse = (errorCode: ErrorCode) => ({ refused: newAddOffsetsToTxnResponse({ errorCode }) });
   if (!asking.transactionalId(AclOperation.WRITE, request.transactionalId))
     return refuse(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED);
@@ -149,12 +114,12 @@ export const addOffsetsToTxn: Guard<AddOffsetsToTxnRequest, AddOffsetsToTxnRespo
     : refuse(ErrorCode.GROUP_AUTHORIZATION_FAILED);
 };
 
-export const endTxn: Guard<EndTxnRequest, EndTxnResponse> = (asking, request) =>
+export const endTxnGuard: Guard<EndTxnRequest, EndTxnResponse> = (asking, request) =>
   asking.transactionalId(AclOperation.WRITE, request.transactionalId)
     ? { allowed: request }
     : { refused: newEndTxnResponse({ errorCode: ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED }) };
 
-export const writeTxnMarkers: Guard<WriteTxnMarkersRequest, WriteTxnMarkersResponse> = (asking, request) => {
+export const writeTxnMarkersGuard: Guard<WriteTxnMarkersRequest, WriteTxnMarkersResponse> = (asking, request) => {
   // ALTER lets administrators abort hanging transactions.
   if (asking.cluster(AclOperation.ALTER) || asking.cluster(AclOperation.CLUSTER_ACTION))
     return { allowed: request };
@@ -182,7 +147,7 @@ const describesTransaction = (asking: Asking, id: string): boolean =>
   asking.transactionalId(AclOperation.DESCRIBE, id);
 
 /** Omits topics that the client may not describe. */
-export const describeTransactions: Guard<DescribeTransactionsRequest, DescribeTransactionsResponse> = (
+export const describeTransactionsGuard: Guard<DescribeTransactionsRequest, DescribeTransactionsResponse> = (
   asking,
   request,
 ) => {
@@ -204,7 +169,7 @@ export const describeTransactions: Guard<DescribeTransactionsRequest, DescribeTr
   };
 };
 
-export const listTransactions: Guard<ListTransactionsRequest, ListTransactionsResponse> = (
+export const listTransactionsGuard: Guard<ListTransactionsRequest, ListTransactionsResponse> = (
   asking,
   request,
 ) => ({

@@ -34,12 +34,12 @@ function listened({ services: { audit } }: Broker): string[] {
       heard.push(...what.map((name) => `${action} ${name}`));
     });
   mock.method(audit, 'refused', (_: unknown, operation: string, what: string) => {
-    heard.push(`refused ${operation} ${what}`);
+    heard.push(`denied ${operation} ${what}`);
   });
   return heard;
 }
 
-test('who did what, and who was refused', () =>
+test('audits successful changes and denials', () =>
   simulate({ settings: SETTINGS }, async (cluster) => {
     const client = await cluster.connect();
     const heard = listened(cluster.running.brokers[0]!);
@@ -78,22 +78,22 @@ test('who did what, and who was refused', () =>
     assert.deepEqual(heard.splice(0), [
       'topic.create a',
       'topic.create b',
-      'settings.alter topic a: retention.ms',
+      'config.alter topic a: retention.ms',
       'user.set al',
-      'rule.add User:* deny all topic a from *',
-      'rule.add User:* allow alter cluster kafka-cluster from *',
+      'acl.add User:* deny all topic a from *',
+      'acl.add User:* allow alter cluster kafka-cluster from *',
     ]);
     await ask(client, deleteTopicsRequest, deleteTopicsResponse, { topics: [{ name: 'a' }, { name: 'b' }] });
-    assert.deepEqual(heard.splice(0), ['refused delete topic a', 'topic.delete b']);
+    assert.deepEqual(heard.splice(0), ['denied delete topic a', 'topic.delete b']);
     await ask(client, metadataRequest, metadataResponse, {
       topics: null,
       includeTopicAuthorizedOperations: true,
     });
     await ask(client, listGroupsRequest, listGroupsResponse, {});
-    assert.deepEqual(heard, [], 'what is left out of a list was not asked for');
+    assert.deepEqual(heard, [], 'resources that are filtered from a list are not audited as denials');
   }));
 
-test('offsets are told when somebody sets them from outside of the group', () =>
+test('audits offset commits only from outside the group', () =>
   simulate({ settings: SETTINGS }, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'a');

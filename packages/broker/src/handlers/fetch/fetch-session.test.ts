@@ -71,7 +71,7 @@ async function newSession(
   return session;
 }
 
-test('an incremental fetch changes what it names, adds what is new, forgets what it drops', async () => {
+test('an incremental fetch updates, adds and removes partitions', async () => {
   const session = await newSession(newCache(), { 0: 10, 1: 20, 2: 30 });
   const forgotten = [newForgottenTopic({ topicId: ID, partitions: [2] })];
   const update = request({ 1: 25, 3: 0 }, { sessionEpoch: 1, forgottenTopicsData: forgotten });
@@ -88,7 +88,7 @@ test('an incremental fetch changes what it names, adds what is new, forgets what
   );
 });
 
-test('an epoch is accepted once, in order; topics must be named as in the first fetch', async () => {
+test('each epoch is accepted once and in order, and a session cannot switch from topic IDs to names', async () => {
   const session = await newSession(newCache(), { 0: 0 });
   assert.equal(
     session.accept(request({}, { sessionEpoch: 2 }), VERSION, 0),
@@ -105,7 +105,7 @@ test('an epoch is accepted once, in order; topics must be named as in the first 
   );
 });
 
-test('a partition that gave data goes behind the others', async () => {
+test('rotate moves a partition to the back', async () => {
   const session = await newSession(newCache(), { 0: 0, 1: 0, 2: 0 });
   const [first] = session.targets;
   assert.ok(first);
@@ -116,7 +116,7 @@ test('a partition that gave data goes behind the others', async () => {
   );
 });
 
-test('sessions are bounded: a new one takes the place of one that is idle, or older and smaller, never of one in use', async () => {
+test('a full cache evicts a session only if it is idle, or old and smaller than the new one', async () => {
   const cache = newCache(2);
   const old = await newSession(cache, { 0: 0 }, 0);
   const used = await newSession(cache, { 0: 0 }, 0);
@@ -132,7 +132,7 @@ test('sessions are bounded: a new one takes the place of one that is idle, or ol
   assert.equal(cache.size, 2);
 });
 
-test('a session ends with the connection that used it last, and nothing is left of it', async () => {
+test('a session is removed when the connection that last used it closes', async () => {
   const cache = newCache(10);
   const [first, second] = [new Owner(), new Owner()];
   const session = cache.create(true, await targetsOver(5), 0, first);
@@ -144,7 +144,7 @@ test('a session ends with the connection that used it last, and nothing is left 
   assert.deepEqual([cache.size, cache.partitions, first.callbacks.size], [0, 0, 0]);
 });
 
-test('the partitions of all sessions are bounded: the largest goes, never for one as large; one session gets a quarter at most', async () => {
+test('the partition limit evicts only larger sessions, and one session may use at most a quarter', async () => {
   const cache = newCache(100, 1000);
   const large: (FetchSession | undefined)[] = [];
   for (let i = 0; i < 4; i++) large.push(cache.create(true, await targetsOver(250), 0, new Owner()));
@@ -163,7 +163,7 @@ test('the partitions of all sessions are bounded: the largest goes, never for on
   assert.deepEqual([cache.get(small.id), cache.partitions], [undefined, 750]);
 });
 
-test('one connection has a few sessions at most: the oldest goes', async () => {
+test('a connection that exceeds its session limit loses its oldest session', async () => {
   const cache = newCache(100);
   const owner = new Owner();
   const ids: number[] = [];

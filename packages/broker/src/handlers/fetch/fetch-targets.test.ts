@@ -12,7 +12,7 @@ const noPause = (): undefined => undefined;
 const topic = 'x'.repeat(10_000);
 const partitions = [newFetchPartition()];
 
-test('a name counts for as long as it is kept, and is kept only with a partition', async () => {
+test('a topic name counts towards the weight only while the topic has partitions', async () => {
   const targets = new FetchTargets();
   await targets.take(newFetchRequest({ topics: [newFetchTopic({ topic })] }), 12, noPause);
   assert.equal(targets.weight, 0);
@@ -23,7 +23,7 @@ test('a name counts for as long as it is kept, and is kept only with a partition
   assert.equal(targets.weight, 0);
 });
 
-test('an id does not keep the request in memory that it came with', async () => {
+test('a topic ID does not retain the request buffer', async () => {
   const targets = new FetchTargets();
   const topicId = Buffer.alloc(100_000, 1).subarray(0, 16);
   await targets.take(newFetchRequest({ topics: [newFetchTopic({ topicId, partitions })] }), 13, noPause);

@@ -90,7 +90,7 @@ export class FetchTargets implements Iterable<FetchTarget> {
     for (const forgotten of request.forgottenTopicsData) {
       const key = keyOf(forgotten.topic, idTextOf(forgotten.topicId, version));
       for (const index of forgotten.partitions) {
-        this.#forget(key, index);
+        this.#remove(key, index);
         done += 1;
         if (done % TARGETS_BETWEEN_PAUSES === 0) await pause();
       }
@@ -141,7 +141,7 @@ export class FetchTargets implements Iterable<FetchTarget> {
     this.#order.add(target);
   }
 
-  #forget(key: string, index: number): void {
+  #remove(key: string, index: number): void {
     const topic = this.#topics.get(key);
     const target = topic?.byIndex.get(index);
     if (topic === undefined || target === undefined) return;

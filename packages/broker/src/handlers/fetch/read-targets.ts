@@ -162,8 +162,8 @@ export async function readSlice(
     for (const memory of slice.memory ?? []) memory.release();
     if (!(error instanceof LogError)) throw error;
     services.logger.error(
-      { topic: partition.id.topic, partition: partition.id.partition, offset, err: error },
-      'a fetch could not be read',
+      { event: 'partition.read_failed', topic: partition.id.topic, partition: partition.id.partition, offset, err: error },
+      'failed to read records for a fetch',
     );
     return {
       error: error.code === 'CORRUPT' ? ErrorCode.CORRUPT_MESSAGE : ErrorCode.KAFKA_STORAGE_ERROR,

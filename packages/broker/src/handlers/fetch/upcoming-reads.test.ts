@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { UpcomingReads } from './upcoming-reads.ts';
 
-test('those behind the one that is read are announced once, as many as fit, eight at most', () => {
+test('prefetches each following partition once, as many as fit and at most eight', () => {
   let announced = '';
   const upcoming = new UpcomingReads('abcdefghijklmnop', (target) => (announced += target));
   for (const [number, fitting, expected] of [

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
 import { WaitingFetches } from './waiting-fetches.ts';
 
-test('records that come while a waiting fetch reads its other partitions make it look again, once', async () => {
+test('a wakeup that arrives during a read causes exactly one more read', async () => {
   const clock = new SimulatedClock();
   const wait = new WaitingFetches(clock, { waits: 1, maxPartitions: 1 }).open(new Set(), 500)!;
   const next = () => {

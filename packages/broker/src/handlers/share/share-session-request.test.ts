@@ -8,7 +8,7 @@ import { acknowledge, askedPartitions } from './share-session-request.ts';
 
 const MANY = 1000;
 
-test('thousands of partitions are read and acknowledged in slices, each named once', async () => {
+test('many partitions are deduplicated and acknowledged in time slices', async () => {
   let nowMs = 0;
   let passes = 0;
   const clock = {
@@ -34,7 +34,7 @@ test('thousands of partitions are read and acknowledged in slices, each named on
   const asked = await askedPartitions(services, context, [topic, topic]);
   assert.equal(asked.length, MANY);
   // Four elements take 2 ms of this clock.
-  assert.ok(passes > MANY / 4, `${passes} passes of the event loop`);
+  assert.ok(passes > MANY / 4, `${passes} event loop iterations`);
   passes = 0;
   const acknowledged = await acknowledge(services, context, new ShareSession('g', 'm'), asked, false);
   assert.deepEqual(
@@ -42,5 +42,5 @@ test('thousands of partitions are read and acknowledged in slices, each named on
     new Set([ErrorCode.UNKNOWN_TOPIC_ID]),
   );
   assert.equal(acknowledged.length, MANY);
-  assert.ok(passes > 0, 'others get in between');
+  assert.ok(passes > 0, 'yields to the event loop');
 });

@@ -126,7 +126,7 @@ async function acknowledgeOne(
   const share = services.shares.partitions.find({ groupId, ...partition });
   const refusal =
     share === undefined
-      ? { error: ErrorCode.INVALID_RECORD_STATE, message: 'Nothing of the partition is acquired.' }
+      ? { error: ErrorCode.INVALID_RECORD_STATE, message: 'No records of this partition are acquired.' }
       : await share.acknowledge(memberId, batches);
   return { partition, refusal, image: led.image };
 }
@@ -138,14 +138,14 @@ function problemOf(batches: readonly AcknowledgedBatch[], mayRenew: boolean): Re
   let before = -1;
   for (const { firstOffset, lastOffset, acknowledgeTypes } of batches) {
     if (firstOffset > lastOffset)
-      return invalid('The first offset of an acknowledgement lies behind its last.');
-    if (firstOffset <= before) return invalid('Acknowledgements overlap, or are not in order.');
+      return invalid('The first offset of an acknowledgement is greater than its last offset.');
+    if (firstOffset <= before) return invalid('Acknowledgements overlap or are out of order.');
     before = lastOffset;
     const types = acknowledgeTypes.length;
     if (types === 0 || (types > 1 && types !== lastOffset - firstOffset + 1))
-      return invalid('An acknowledgement has one type for all records, or one for each.');
+      return invalid('An acknowledgement must have either one type or one type per offset.');
     if (acknowledgeTypes.some((type) => type < AcknowledgeType.GAP || type > last))
-      return invalid('There is no such type of acknowledgement.');
+      return invalid('Invalid acknowledgement type.');
   }
   return undefined;
 }

@@ -61,7 +61,7 @@ export async function takeRecords(
   session: ShareSession,
   limits: TakeLimits,
 ): Promise<readonly TakenRecords[]> {
-  let wait: ReturnType<Services['waitingFetches']['open']>;
+  let wait: ReturnType<Services['delayedFetches']['open']>;
   let shares: ReadonlySet<SharePartition> = new Set();
   let over = limits.maxWaitMs <= 0;
   const forget = context.onClosed(() => wait?.end('closed'));

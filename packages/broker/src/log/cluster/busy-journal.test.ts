@@ -21,7 +21,7 @@ function keepWriting({ scheduler: { clock } }: ClusterWorld, log: PartitionLog):
   return goesOn;
 }
 
-test('a partition is taken over while others write without a pause', async () => {
+test('failover completes while other brokers write continuously', async () => {
   const world = new ClusterWorld();
   appendMany(await world.start().lead(0), 3);
   const others = [await world.start().lead(1), await world.start().lead(2), await world.start().lead(3)];
@@ -31,7 +31,7 @@ test('a partition is taken over while others write without a pause', async () =>
   assert.ok(writers.every((goesOn) => goesOn()));
 });
 
-test('a process whose commits somebody has settled goes back to settling them from memory', async (t) => {
+test('a writer resumes materializing from memory after another process has materialized its commits', async (t) => {
   const world = new ClusterWorld({ mergeIntervalMs: 200 });
   keepWriting(world, await world.start().lead(0));
   await world.settle(100);

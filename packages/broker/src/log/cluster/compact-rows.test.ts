@@ -78,7 +78,7 @@ async function reopen(run: Run): Promise<void> {
 }
 
 describe('compaction in the cluster engine', () => {
-  it('leaves what the rules say, read in any way, by any owner', async () => {
+  it('retains exactly the expected records across reads and leader changes', async () => {
     let compacted = 0;
     for (let seed = 1; seed <= SEEDS; seed++) {
       const run = await begin(seed);
@@ -97,11 +97,11 @@ describe('compaction in the cluster engine', () => {
         throw new Error(`seed ${seed}: ${(error as Error).message}`, { cause: error });
       }
     }
-    assert(compacted > SEEDS, 'most were compacted');
+    assert(compacted > SEEDS, 'most rounds should compact something');
   });
 });
 
-it('max.compaction.lag.ms counts where it is less than the time between snapshots', async () => {
+it('applies max.compaction.lag.ms when it is shorter than the snapshot interval', async () => {
   const world = new ClusterWorld();
   const process = world.start();
   const log = await process.lead(0, 0, { ...CONFIG, maxCompactionLagMs: 100 });
@@ -111,7 +111,7 @@ it('max.compaction.lag.ms counts where it is less than the time between snapshot
   assert.equal((await world.run(log.compact(world.scheduler.clock.now()))).compacted, true);
 });
 
-it('keeps a tombstone for delete.retention.ms of running time, whenever the clock jumps', async () => {
+it('keeps a tombstone for delete.retention.ms of elapsed time despite a clock jump', async () => {
   for (const jumpAtMs of [0, 10_000]) {
     const world = new ClusterWorld({ compactMinBytes: 0, snapshotIntervalMs: 500 });
     world.cleaner = { backoffMs: 1000 };

@@ -166,8 +166,8 @@ class RowCompaction {
       goOn: () => this.#goOn(),
       unreadable: ({ message }) =>
         parts.logger?.warn(
-          { partition: log.name, reason: message },
-          'Compaction leaves a batch as it is: its records cannot be read',
+          { event: 'compaction.batch_unreadable', partition: log.name, reason: message },
+          'compaction skipped a batch with unreadable records',
         ),
     });
   }
@@ -225,7 +225,7 @@ class RowCompaction {
       if (maxBytes > dedupeBufferBytes * MAX_GROWTH) {
         throw new LogError(
           'NO_SPACE',
-          `${this.#log.name} has more keys from offset ${from} on than log.cleaner.dedupe.buffer.size has room for`,
+          `Cannot compact ${this.#log.name}: the keys from offset ${from} do not fit in the key map. ` + 'Increase log.cleaner.dedupe.buffer.size.',
         );
       }
       upTo = (fitting ?? spans.find(({ nextOffset }) => nextOffset > from)!).nextOffset;
@@ -249,7 +249,7 @@ class RowCompaction {
   async #rewrite(spans: readonly Span[], upTo: number, rules: FilterRules): Promise<boolean> {
     const { mergedMaxBytes } = this.#parts.settings;
     const [first] = spans;
-    assert(first !== undefined, 'there is something to compact');
+    assert(first !== undefined, 'expected at least one row to compact');
     const fates = new TransactionFates(await this.#log.aborted.find(first.baseOffset, upTo));
     let row = new CompactedRow(first.baseOffset);
     for (const span of spans) {

@@ -164,7 +164,7 @@ export class FollowedPartitionLog implements PartitionLog, StoredLog {
   configure(): void {}
 
   #notLed(): LogError {
-    return new LogError('FENCED', `${this.id.topic}-${this.id.partition} is only read here.`);
+    return new LogError('FENCED', `${this.id.topic}-${this.id.partition} is read-only on this broker, which is not its leader.`);
   }
 }
 
@@ -173,7 +173,7 @@ export async function asLogErrors<Result>(work: () => Promise<Result>): Promise<
     return await work();
   } catch (error) {
     if (!(error instanceof DatabaseError)) throw error;
-    throw new LogError('IO', `PostgreSQL does not say what others have written: ${error.message}`, {
+    throw new LogError('IO', `Cannot read the leader's commits from PostgreSQL: ${error.message}`, {
       cause: error,
     });
   }

@@ -4,7 +4,7 @@ import test from 'node:test';
 import { Witness, appendMany } from '../log-fixture.ts';
 import { ClusterWorld, partitionId } from './shared-log-fixture.ts';
 
-test('each batch is replayed once, also where the leader goes on while a follower opens the partition', async (t) => {
+test('replays each batch once if the leader appends while the follower is opening the partition', async (t) => {
   const world = new ClusterWorld();
   const led = await world.start().lead(0);
   appendMany(led, 1);

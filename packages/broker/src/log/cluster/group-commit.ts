@@ -263,8 +263,7 @@ export class GroupCommit {
     if (nextOffset === expected) return;
     throw new LogError(
       'FAILED',
-      `PostgreSQL says that partition ${number} ends at offset ${nextOffset}, but in epoch ${leaderEpoch} only this process writes there, and has come ` +
-        `to ${expected}: the database was restored to an older state, or a standby that lacked the newest commits has taken over.`,
+      `PostgreSQL reports end offset ${nextOffset} for log ${number}, but this process is the only writer in epoch ${leaderEpoch} and expected ` + `${expected}. The database was restored from an older backup, or failed over to a standby that lacked the latest commits.`,
     );
   }
 
@@ -322,7 +321,7 @@ function groupOf(sections: ReadonlySet<Section>, uploads: readonly Upload[]): Co
     const head = heads.get(number);
     assert(
       head === undefined || head.nextOffset === baseOffset,
-      'the batches of a partition follow one another',
+      'the sections of a partition must be contiguous',
     );
     heads.set(number, {
       number,

@@ -6,7 +6,7 @@ import { InlineBudget } from './inline-budget.ts';
 
 const KB = 1024;
 
-it('gives PostgreSQL as much as it is to take in the long run, and always a little', () => {
+it('limits the sustained inline rate but always allows a minimum', () => {
   const clock = new SimulatedClock();
   const budget = new InlineBudget(clock, { inlineMaxBytes: 500 * KB, inlineBytesPerSecond: 1000 * KB });
   assert.equal(budget.room, 500 * KB);
@@ -19,5 +19,5 @@ it('gives PostgreSQL as much as it is to take in the long run, and always a litt
   clock.advance(60_000);
   assert.equal(budget.room, 500 * KB);
   budget.spend(450 * KB);
-  assert.equal(budget.room, 64 * KB, 'a long quiet time saves up no more than a short one');
+  assert.equal(budget.room, 64 * KB, 'a long idle period does not exceed the burst capacity');
 });

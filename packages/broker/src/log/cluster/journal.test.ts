@@ -12,7 +12,7 @@ function row(baseOffset: number, length: number, more: Partial<CommitRow> = {}):
   return { number: 7, baseOffset, nextOffset: baseOffset + 1, maxTimestamp: -1, length, ...place, ...more };
 }
 
-it('says in the journal all that a commit has of its partitions', () => {
+it('journal entries round-trip through encoding', () => {
   const rows = [
     row(2 ** 52, 5, { maxTimestamp: 1.7e12 }),
     row(3, 9, { number: 2 ** 31 - 1, object: 'b', position: 2 ** 24 }),
@@ -20,7 +20,7 @@ it('says in the journal all that a commit has of its partitions', () => {
   assert.deepEqual(decodeEntries(encodeEntries(rows, ['a', 'b']), ['a', 'b']), rows);
 });
 
-it('puts small runs of many commits into rows of 256 KB at most, and tells of a gap by the number of offsets', () => {
+it('combines small commits into rows of at most 256 KB, and exposes a gap through the offset count', () => {
   const entries = [0, 1, 2, 4].map((baseOffset, turn) => ({
     writer: 'w',
     turn,

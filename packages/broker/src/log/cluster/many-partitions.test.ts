@@ -13,7 +13,7 @@ const ROUNDS = 16;
 const BLOCKS = 8;
 const LIMITS = { maxBytes: 1024 * KB, atLeastOneBatch: true, upToOffset: Infinity };
 
-test('whoever reads all of many partitions gets each part of their objects about once', async (t) => {
+test('reading many partitions fetches each object block about once', async (t) => {
   const settings = {
     inlineBytesPerSecond: 1,
     objectBlockBytes: BLOCKS * 1024 * KB,
@@ -46,7 +46,7 @@ test('whoever reads all of many partitions gets each part of their objects about
     }
   for (const bases of read) assert.deepEqual(bases, range(0, ROUNDS));
   const once = stored / (1024 * KB) + world.objects.objects.size;
-  assert(gets.callCount() < 2 * once, `${gets.callCount()} requests, where ${once} read everything`);
+  assert(gets.callCount() < 2 * once, `${gets.callCount()} GET requests, but ${once} would read everything`);
 });
 
 /** Appends one batch to each of 40 partitions, exceeding the inline budget. The last batch is tiny. */
@@ -58,7 +58,7 @@ async function crowd(world: ClusterWorld): Promise<PartitionLog[]> {
   return logs;
 }
 
-test('of a request that needs an object anyway, PostgreSQL carries only what is small', async () => {
+test('only small batches are committed inline when an object is needed anyway', async () => {
   const world = new ClusterWorld();
   const logs = await crowd(world);
   await world.settle(500);
@@ -67,7 +67,7 @@ test('of a request that needs an object anyway, PostgreSQL carries only what is 
   assert.equal(world.objects.requests.put, 1);
 });
 
-test('a crowd that waits for a store that is away goes through PostgreSQL after all, once', async () => {
+test('batches stuck in an upload during an outage are committed inline, exactly once', async () => {
   const world = new ClusterWorld();
   world.objects.setAvailable(false);
   const logs = await crowd(world);
@@ -82,7 +82,7 @@ test('a crowd that waits for a store that is away goes through PostgreSQL after 
   assert.deepEqual(await readAll(world, await world.start().lead(0, 1)), [0, 1, 2]);
 });
 
-test('reads that are announced go to the store side by side, so many at most, and once', async () => {
+test('prefetches run concurrently, up to the limit, and are not repeated', async () => {
   const world = new ClusterWorld({ tailMaxBytes: 0 });
   const logs = (await crowd(world)).slice(0, -1);
   await world.settle(500);
@@ -93,7 +93,7 @@ test('reads that are announced go to the store side by side, so many at most, an
   assert.equal(logs.filter((log) => !(log.read(0, LIMITS) instanceof Promise)).length, MAX_EXPECTED);
 });
 
-test('memory of a batch that has passed its upload is not used again while that is tried', async () => {
+test('does not reuse the buffer of a batch committed inline while its upload is being retried', async () => {
   const world = new ClusterWorld({ tailMaxBytes: 0 });
   const writer = world.start();
   const logs = [await writer.lead(0), await writer.lead(1)];

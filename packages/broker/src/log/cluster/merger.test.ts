@@ -20,13 +20,13 @@ function rows(merged: readonly number[], unmerged: readonly number[]): UnmergedR
   }));
 }
 
-describe('which rows become one', () => {
+describe('rowsToMerge', () => {
   const merged = (old: readonly number[], fresh: readonly number[]): number[] | undefined =>
     rowsToMerge(rows(old, fresh), { mergeMinRows: 3, mergedMaxBytes: 100, mergedInlineMaxBytes: 100 })?.map(
       ({ length }) => length,
     );
 
-  it('all that commits have left, with those before that are not larger', () => {
+  it('selects all unmerged rows, plus preceding merged rows that are no larger', () => {
     assert.equal(merged([50], [1, 1]), undefined);
     assert.deepEqual(merged([50], [1, 1, 1]), [1, 1, 1]);
     assert.deepEqual(merged([50, 9, 3], [1, 1, 1]), [3, 1, 1, 1]);
@@ -34,7 +34,7 @@ describe('which rows become one', () => {
     assert.deepEqual(merged([90, 12], [4, 4, 4]), [12, 4, 4, 4]);
   });
 
-  it('as many as fit, the oldest first; few large ones stay', () => {
+  it('selects the oldest rows that fit, and leaves short runs of large rows alone', () => {
     assert.deepEqual(merged([], [40, 40, 10, 10, 30, 5]), [40, 40, 10, 10]);
     assert.deepEqual(merged([], [60, 60, 60, 60]), undefined);
     assert.deepEqual(merged([], [90, 60, 1, 1, 1]), [60, 1, 1, 1]);
@@ -42,7 +42,7 @@ describe('which rows become one', () => {
 });
 
 describe('merging', () => {
-  it('keeps rows few however many commits there were, and every batch', async () => {
+  it('keeps the row count low and preserves every batch', async () => {
     const world = new ClusterWorld({ mergeMinRows: 8, mergeIntervalMs: 500, mergedInlineMaxBytes: 2 * KB });
     const process = world.start({ mergedMaxBytes: 64 * KB });
     const logs = [await process.lead(0), await process.lead(1)];
@@ -56,7 +56,7 @@ describe('merging', () => {
     const { rows: left, bytes } = world.sequencer.partitions[0]!;
     // 250 KB gives four full rows, followed by rows of decreasing size.
     assert(left.length < 20, `${left.length} rows are left`);
-    assert(most < 120, `there were ${most} rows`);
+    assert(most < 120, `the row count peaked at ${most}`);
     assert.equal(bytes, logs[0]!.sizeInBytes);
     for (const partition of [0, 1]) {
       const next = await world.start().lead(partition, 1);
@@ -66,7 +66,7 @@ describe('merging', () => {
     }
   });
 
-  it('takes few rows, too, once a partition has come to rest', async () => {
+  it('merges fewer rows than the minimum once a partition is idle', async () => {
     const world = new ClusterWorld({ mergeIntervalMs: 500 });
     const log = await world.start().lead(0);
     const stored = () => world.sequencer.partitions[0]!.rows;
@@ -83,7 +83,7 @@ describe('merging', () => {
     assert.deepEqual(await readAll(world, await world.start().lead(0, 1)), range(0, 10));
   });
 
-  it('begins to read a long row near the offset', async () => {
+  it('starts reading a large row near the requested offset', async () => {
     const world = new ClusterWorld({
       mergeMinRows: 4,
       mergeIntervalMs: 500,
@@ -104,7 +104,7 @@ describe('merging', () => {
     assert(world.objects.requests.get - gets <= 6, `${world.objects.requests.get - gets} requests`);
   });
 
-  it('leaves no object that nobody needs', async () => {
+  it('leaves no unreferenced objects', async () => {
     const world = new ClusterWorld({
       mergeMinRows: 4,
       mergeIntervalMs: 500,
@@ -132,11 +132,11 @@ describe('merging', () => {
   });
 });
 
-describe('bytes leave PostgreSQL', () => {
+describe('moving inline bytes out of PostgreSQL', () => {
   const inlineBytes = (world: ClusterWorld, partition = 0): number =>
     world.sequencer.partitions[partition]!.rows.reduce((sum, { bytes }) => sum + (bytes?.length ?? 0), 0);
 
-  it('from between large rows', async () => {
+  it('moves inline rows that are between large rows', async () => {
     const world = new ClusterWorld({ mergedMaxBytes: 4096 * KB });
     const log = await world.start().lead(0);
     for (const commit of range(0, 12)) {
@@ -148,7 +148,7 @@ describe('bytes leave PostgreSQL', () => {
     assert.deepEqual(await readAll(world, await world.start().lead(0, 1)), range(0, 12));
   });
 
-  it('behind more large rows than are looked at at a time', async () => {
+  it('moves inline rows that follow more large rows than one query returns', async () => {
     const world = new ClusterWorld({ mergedMaxBytes: 8 * KB, inlineMaxBytes: 500, mergedInlineMaxBytes: 0 });
     const log = await world.start().lead(0);
     for (const commit of range(0, MAX_UNMERGED + 200)) {
@@ -158,7 +158,7 @@ describe('bytes leave PostgreSQL', () => {
     assert(inlineBytes(world) <= 64 * 100, `${inlineBytes(world)} bytes`);
   });
 
-  it('behind an object that is lost, and beside it', async () => {
+  it('continues after a missing object, and for other partitions', async () => {
     const world = new ClusterWorld({ mergeMinRows: 4 });
     const process = world.start();
     const logs = [await process.lead(0), await process.lead(1)];

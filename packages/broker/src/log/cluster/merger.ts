@@ -92,8 +92,8 @@ export class Merger {
       this.#running = this.run()
         .catch((error: unknown) => {
           this.#parts.logger?.warn(
-            { err: error },
-            'Small pieces of the log could not be merged; it is tried again later.',
+            { event: 'storage.merge_failed', err: error },
+            'row merge failed, will retry',
           );
         })
         .finally(() => {
@@ -188,8 +188,8 @@ export class Merger {
       if (rows[0]!.nextOffset <= member.firstOffset) return;
       this.#passed.set(member, rows.at(-1)!.nextOffset);
       this.#parts.logger?.warn(
-        { partition: member.name, err: error },
-        'Small pieces of the log stay as they are: one of them cannot be read.',
+        { event: 'storage.merge_skipped', partition: member.name, err: error },
+        'skipped merging rows because one of them is unreadable',
       );
     }
   }

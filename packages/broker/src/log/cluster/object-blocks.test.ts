@@ -24,7 +24,7 @@ function world(objectBlockBytes = 2 * MB): { blocks: ObjectBlocks; gets: number[
   return { blocks: new ObjectBlocks({ get }, { objectBlockBytes }), gets, fail };
 }
 
-it('reads small ranges out of blocks that are read once, and large ones in pieces side by side', async () => {
+it('serves small ranges from cached blocks and reads large ranges concurrently', async () => {
   const { blocks, gets } = world();
   for (const [start, length] of [
     [10, 20],
@@ -40,7 +40,7 @@ it('reads small ranges out of blocks that are read once, and large ones in piece
   assert.deepEqual(gets, [0, 1, 3, 5 / MB, 1 + 5 / MB]);
 });
 
-it('forgets the blocks that were used the longest ago, and those that failed', async () => {
+it('evicts the least recently used block and does not cache failures', async () => {
   const { blocks, gets, fail } = world();
   for (const block of [0, 1, 0, 2, 0, 1]) await blocks.read('a', block * MB, new Uint8Array(10));
   assert.deepEqual(gets, [0, 1, 2, 1]);

@@ -22,7 +22,7 @@ const notFound = (): never => {
 /** Each case: a description, the expected error message, and the faulty methods. */
 const UNFIT: readonly [string, RegExp, (store: SimulatedObjectStore) => Partial<ObjectStore>][] = [
   [
-    'remembers that there was nothing',
+    'caches 404 responses',
     /did not find an object that had just been written/,
     (store) => {
       const missed = new Set<string>();
@@ -35,29 +35,29 @@ const UNFIT: readonly [string, RegExp, (store: SimulatedObjectStore) => Partial<
     },
   ],
   [
-    'shows one of the new objects later',
+    'is eventually consistent for one key',
     /did not find/,
     (store) => ({ get: (key, range) => (key.endsWith('5') ? notFound() : store.get(key, range)) }),
   ],
   [
-    'cuts objects off',
-    /gave other bytes/,
+    'truncates objects',
+    /returned different bytes/,
     (store) => ({ put: (key, body) => store.put(key, body.slice(0, 1)) }),
   ],
-  ['ignores ranges', /asked for a range/, (store) => ({ get: (key) => store.get(key) })],
+  ['ignores ranges', /for a range request/, (store) => ({ get: (key) => store.get(key) })],
   [
-    'lists later',
-    /left out objects/,
+    'has eventually consistent listings',
+    /omitted or reordered new objects/,
     (store) => ({ list: async (prefix, after) => (await store.list(prefix, after)).slice(0, -1) }),
   ],
   [
-    'lists from the beginning',
-    /mixed them up|left out/,
+    'ignores the start key of a listing',
+    /omitted or reordered/,
     (store) => ({ list: (prefix) => store.list(prefix) }),
   ],
   [
     'ignores If-None-Match',
-    /let 4 writers make the same object/,
+    /allowed 4 writers to create the same object/,
     (store) => ({
       put: async (key, body) => {
         await store.remove([key]);
@@ -66,19 +66,19 @@ const UNFIT: readonly [string, RegExp, (store: SimulatedObjectStore) => Partial<
     }),
   ],
   [
-    'turns everyone away',
-    /let nobody make a new object/,
+    'rejects all conditional writes',
+    /rejected every attempt to create a new object/,
     (store) => ({
       put: async (key, body, options) => {
-        if (options?.onlyNew === true) throw new ObjectStoreError('EXISTS', 'there is one');
+        if (options?.onlyNew === true) throw new ObjectStoreError('EXISTS', 'object exists');
         await store.put(key, body);
       },
     }),
   ],
 ];
 
-describe('the probe of an object store', () => {
-  it('is content with one that keeps its promises, and leaves nothing there', async () => {
+describe('probeObjectStore', () => {
+  it('accepts a correct store and leaves no objects', async () => {
     const scheduler = SimulatedScheduler.fromSeed(1);
     const store = new SimulatedObjectStore({ scheduler });
     await scheduler.run(probeObjectStore(store, scheduler));
@@ -87,7 +87,7 @@ describe('the probe of an object store', () => {
   });
 
   for (const [what, message, faults] of UNFIT)
-    it(`refuses one that ${what}`, async () => {
+    it(`rejects a store that ${what}`, async () => {
       const store = new SimulatedObjectStore();
       const unfit: ObjectStore = {
         name: 's3://bucket at http://localhost',
@@ -102,13 +102,13 @@ describe('the probe of an object store', () => {
         assert(error instanceof ObjectStoreError);
         assert.equal(error.code, 'REFUSED');
         assert.match(error.message, message);
-        assert.match(error.message, /^s3:\/\/bucket at http:\/\/localhost cannot keep .* Use a store that/);
+        assert.match(error.message, /^s3:\/\/bucket at http:\/\/localhost is not safe .* Use a store with/);
         return true;
       });
-      assert.equal(store.objects.size, 0, 'it cleans up');
+      assert.equal(store.objects.size, 0, 'the probe should clean up');
     });
 
-  it('removes what others left that died in the middle, but not what they are at', async () => {
+  it('deletes the objects of crashed probes but not those of running probes', async () => {
     const store = new SimulatedObjectStore();
     const { clock, random } = simulated();
     const keys = [3_700_000, 1000].map((agoMs) => `probe/${clock.now() - agoMs}-ab/0`);
@@ -117,7 +117,7 @@ describe('the probe of an object store', () => {
     assert.deepEqual([...store.objects.keys()], keys.slice(1));
   });
 
-  it('says so when the store cannot be reached, or does not let us', async () => {
+  it('reports an unreachable store and denied access', async () => {
     for (const [code, expected] of [
       ['FAILED', 'UNAVAILABLE'],
       ['REFUSED', 'REFUSED'],
@@ -128,7 +128,7 @@ describe('the probe of an object store', () => {
     }
   });
 
-  it('is content with a real one', { skip: real.missing }, async () => {
+  it('accepts a real object store', { skip: real.missing }, async () => {
     const runtime = { clock: new NodeClock({ holdsProcess: true }), random: new NodeRandom() };
     const store = await openBucket({ ...real.options, ...runtime });
     await probeObjectStore(store, runtime);

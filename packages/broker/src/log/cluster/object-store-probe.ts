@@ -18,7 +18,7 @@ const OBJECTS = 8;
 const LEFT_AFTER_MS = 3_600_000;
 
 const INSTEAD =
-  'Use a store that keeps what S3 promises, such as Amazon S3, MinIO or SeaweedFS, without a cache in front of it';
+  'Use a store with S3\'s consistency guarantees, such as Amazon S3, MinIO or SeaweedFS, without ' + 'a caching proxy';
 
 /**
  * @throws ObjectStoreError with code `REFUSED` if the store is unsuitable, or with another code if the probe
@@ -54,12 +54,12 @@ const contentOf = (key: string): Buffer => Buffer.from(`What is written at ${key
 
 async function probeReadAfterWrite(store: ObjectStore, key: string): Promise<void> {
   if ((await getIfThere(store, key)) !== undefined)
-    throw unfit(store, 'gave an object that was never written');
+    throw unfit(store, 'returned an object that was never written');
   const content = contentOf(key);
   await store.put(key, [content.subarray(0, 7), content.subarray(7)]);
   const read = await getIfThere(store, key);
   if (read === undefined) throw unfit(store, 'did not find an object that had just been written');
-  if (!content.equals(read)) throw unfit(store, 'gave other bytes than those that had been written');
+  if (!content.equals(read)) throw unfit(store, 'returned different bytes from those written');
 }
 
 async function probeList(store: ObjectStore, folder: string, keys: readonly string[]): Promise<void> {
@@ -67,7 +67,7 @@ async function probeList(store: ObjectStore, folder: string, keys: readonly stri
   const found = listed.filter(({ key }) => keys.includes(key)).map(({ key, bytes }) => `${key} ${bytes}`);
   const expected = keys.slice(2).map((key) => `${key} ${contentOf(key).length}`);
   if (found.join() !== expected.join())
-    throw unfit(store, 'left out objects that had just been written from a list of them, or mixed them up');
+    throw unfit(store, 'omitted or reordered new objects in a listing');
 }
 
 async function probeRange(store: ObjectStore, key: string): Promise<void> {
@@ -78,7 +78,7 @@ async function probeRange(store: ObjectStore, key: string): Promise<void> {
   ] as const) {
     const read = await store.get(key, { start, length });
     if (!content.subarray(start, start + length).equals(read))
-      throw unfit(store, `gave ${read.length} other bytes when asked for a range of an object`);
+      throw unfit(store, `returned ${read.length} wrong bytes for a range request`);
   }
 }
 
@@ -90,12 +90,12 @@ async function probeOnlyNew(store: ObjectStore, key: string): Promise<void> {
   const winners = outcomes.filter((outcome) => typeof outcome !== 'string');
   const unknown = outcomes.find((outcome) => outcome === 'UNAVAILABLE');
   if (winners.length > 1)
-    throw unfit(store, `let ${winners.length} writers make the same object (If-None-Match: * has no effect)`);
+    throw unfit(store, `allowed ${winners.length} writers to create the same object (If-None-Match: * has no effect)`);
   // A writer that got no response may have been the winner.
   if (winners.length === 0 && unknown === undefined)
-    throw unfit(store, 'let nobody make a new object with If-None-Match: *');
+    throw unfit(store, 'rejected every attempt to create a new object with If-None-Match: *');
   if (winners.length === 1 && !winners[0]!.equals(await store.get(key)))
-    throw unfit(store, 'kept the bytes of a writer that it had turned away (If-None-Match: *)');
+    throw unfit(store, 'stored the data of a writer that it had rejected (If-None-Match: *)');
 }
 
 function asOutcome(error: unknown): 'EXISTS' | 'UNAVAILABLE' {
@@ -116,6 +116,6 @@ async function getIfThere(store: ObjectStore, key: string): Promise<Uint8Array |
 function unfit(store: ObjectStore, what: string): ObjectStoreError {
   return new ObjectStoreError(
     'REFUSED',
-    `${store.name} cannot keep the data of a cluster: it ${what}. ${INSTEAD}.`,
+    `${store.name} is not safe for cluster data: it ${what}. ${INSTEAD}.`,
   );
 }

@@ -214,9 +214,7 @@ export class PostgresSequencer implements SequencerTables {
     return { turn: rows[0]!.turn, held };
   }
 
-  journalEnds(): Promise<readonly JournalPlace[]> {
-    return this.#database.query<JournalPlace>(JOURNAL_ENDS);
-  }
+  async journalEnds(): Promise<readonly JournalPlace[]> { const rows = await this.#database.query<{ writer: string; turn: number }>(JOURNAL_ENDS); return rows.map((row) => ({ writer: row.writer, turn: row.turn })); }
 
   async journal(upTo: JournalPlace): Promise<readonly JournalEntry[]> {
     const rows = await this.#database.query<JournalRow>(JOURNAL, [upTo.writer, upTo.turn, JOURNAL_BYTES]);

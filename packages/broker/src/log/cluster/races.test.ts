@@ -29,7 +29,7 @@ function holdBack(t: TestContext, { upkeep }: ClusterWorld, name: 'inlineBytes' 
   return resolve;
 }
 
-test('a row that is compacted while a merge reads it does not move its neighbours in the object', async (t) => {
+test('compacting a row that a merge is reading does not shift other rows in the merged object', async (t) => {
   const { world, process, writer, compact } = await compactedLog(5000);
   const neighbour = await process.lead(1);
   const goOn = holdBack(t, world, 'inlineBytes');
@@ -52,7 +52,7 @@ test('a row that is compacted while a merge reads it does not move its neighbour
   assert.deepEqual(await readAll(world, await world.start().lead(1, 1)), range(0, 4));
 });
 
-test('a merge that comes late does not bring back what was compacted', async (t) => {
+test('a delayed merge does not restore compacted records', async (t) => {
   const { world, writer, compact } = await compactedLog(5000);
   const goOn = holdBack(t, world, 'replace');
   writer.write({
@@ -71,7 +71,7 @@ test('a merge that comes late does not bring back what was compacted', async (t)
   );
 });
 
-test('who was replaced without hearing of it does not merge the same rows over and over', async () => {
+test('a deposed leader that is unaware of it does not merge the same rows repeatedly', async () => {
   const { world, log } = await compactedLog(5000);
   appendMany(log, 1, { size: 200_000 });
   await world.settle(100);
@@ -80,7 +80,7 @@ test('who was replaced without hearing of it does not merge the same rows over a
   assert.equal(world.objects.objects.size, 1);
 });
 
-test('a compaction whose rows are deleted under it is left, and has not failed', async () => {
+test('a compaction whose rows are deleted concurrently stops without an error', async () => {
   const { world, log, writer, compact } = await compactedLog();
   for (let i = 0; i < 5; i++) {
     writer.write({ records: [['k', LARGE]] });
@@ -95,7 +95,7 @@ test('a compaction whose rows are deleted under it is left, and has not failed',
   assert.equal((await world.run(compact())).compacted, true);
 });
 
-test('what was being read while it was compacted does not stay in the cache', async (t) => {
+test('a read that overlaps a compaction is not cached', async (t) => {
   const { world, log, writer, compact } = await compactedLog();
   writer.write({
     records: [
@@ -115,7 +115,7 @@ test('what was being read while it was compacted does not stay in the cache', as
   assert.ok((await world.run(Promise.resolve(log.read(0, EVERYTHING)))).byteLength < 1000);
 });
 
-test('a compaction whose rows are merged meanwhile begins again, and does not wait for its next round', async (t) => {
+test('a compaction whose rows are merged concurrently retries immediately', async (t) => {
   const { world, writer, compact } = await compactedLog(5000);
   for (let i = 0; i < 4; i++) {
     writer.write({ records: [['k', LARGE]] });

@@ -7,7 +7,7 @@ import { ReadCache } from './read-cache.ts';
 import { ClusterWorld } from './shared-log-fixture.ts';
 import type { StoredPiece } from './stored-batches.ts';
 
-it('uses memory again once its readers have let go of it, and not before', async () => {
+it('reuses a buffer only after all readers have released it', async () => {
   const world = new ClusterWorld({
     tailMaxBytes: 8 * KB,
     readCacheBytes: 64 * KB,
@@ -32,11 +32,11 @@ it('uses memory again once its readers have let go of it, and not before', async
     memory.add(buffers[0]!.buffer);
     for (const holder of holders) holder.release();
   }
-  assert(memory.size < 12, `${memory.size} buffers for 43 pieces`);
-  assert(before.equals(Buffer.concat(held.buffers)), 'what somebody holds stays as it is');
+  assert(memory.size < 12, `${memory.size} buffers for 43 chunks`);
+  assert(before.equals(Buffer.concat(held.buffers)), 'a retained buffer must not change');
 });
 
-it('keeps a bounded number of pieces, however small they are', async () => {
+it('limits the number of cached chunks, however small they are', async () => {
   const piece = (offset: number): StoredPiece => ({
     bytes: new Uint8Array(100),
     starts: [0],

@@ -31,7 +31,7 @@ export async function replay(
     if (piece === undefined)
       throw new LogError(
         'CORRUPT',
-        `Nothing is stored of partition ${number} from offset ${offset} on, though it ends at ${nextOffset}.`,
+        `Log ${number} has no data from offset ${offset} on, but its end offset is ${nextOffset}.`,
       );
     for (const at of piece.starts) {
       // A follower can see batches committed after it opened the log. It replays those when it catches up.

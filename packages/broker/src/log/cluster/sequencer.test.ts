@@ -19,7 +19,7 @@ await onBothKinds('sequencer', (begin) => {
     sequencer = world.sequencer;
   });
 
-  it('commits rows of many partitions, with their bytes or where these lie', async () => {
+  it('commits inline and object rows of many partitions', async () => {
     const [one, two, three] = [
       await opened(world, 1, 0),
       await opened(world, 2, 0),
@@ -69,7 +69,7 @@ await onBothKinds('sequencer', (begin) => {
     assert.deepEqual([again.startOffset, again.nextOffset, again.sizeInBytes], [0, 5, 5]);
   });
 
-  it('tells who only reads where partitions are, and takes nothing', async () => {
+  it('reports offsets to a follower without fencing the leader', async () => {
     const one = await opened(world, 1, 0);
     await sequencer.commit(group({ to: one, from: 0, texts: ['abc'] }));
     const [seen, none] = await sequencer.look([
@@ -83,7 +83,7 @@ await onBothKinds('sequencer', (begin) => {
     assert.deepEqual(
       await sequencer.commit(group({ to: one, from: 3, texts: ['d'] })),
       { lostObjects: [], refused: [] },
-      'the owner goes on',
+      'the leader can still commit',
     );
     assert.deepEqual(
       await sequencer.follow([one.number]),
@@ -94,7 +94,7 @@ await onBothKinds('sequencer', (begin) => {
     assert.deepEqual([await isLed(0), await isLed(1)], [true, false]);
   });
 
-  it('shows what others have committed to who only reads, and leaves it in their journal', async () => {
+  it('lets a follower read journal entries without materializing them', async () => {
     const [read, also, unread] = [
       await opened(world, 1, 0),
       await opened(world, 2, 0),
@@ -121,8 +121,8 @@ await onBothKinds('sequencer', (begin) => {
       ['ab', 'c', object],
       ['c', object],
     ]);
-    assert.deepEqual(await texts(read, 2), ['c', object], 'another time');
-    assert.deepEqual(await ends(read, also), [5, 2], 'what was committed before somebody read it');
+    assert.deepEqual(await texts(read, 2), ['c', object], 'second read');
+    assert.deepEqual(await ends(read, also), [5, 2], 'includes commits made before the partition was followed');
     const [last] = await world.tables.journalEnds();
     assert.equal((await world.tables.journal(last!)).length, 3);
     assert.equal((await world.tables.journal({ ...last!, turn: last!.turn - 1 })).length, 2);
@@ -134,8 +134,8 @@ await onBothKinds('sequencer', (begin) => {
     await journal.look([read.number]);
     assert.equal((await journal.rows(read.number, 3, LIMITS))?.[0]?.object, object);
     await new TurnSequencer(world.tables, newObjectId(random)).settler.all();
-    assert.equal(await journal.rows(read.number, 3, LIMITS), undefined, 'nor is its object known any more');
-    assert.deepEqual(await texts(also, 0), ['yz!'], 'settled behind its back');
+    assert.equal(await journal.rows(read.number, 3, LIMITS), undefined, 'the object reference is dropped too');
+    assert.deepEqual(await texts(also, 0), ['yz!'], 'materialized by another process');
     assert.deepEqual(await ends(read, also), [5, 3]);
     assert.deepEqual(await texts(read, 0), ['abc', object]);
     await sequencer.commit(group({ to: also, from: 3, texts: ['?'] }));
@@ -145,7 +145,7 @@ await onBothKinds('sequencer', (begin) => {
     assert.deepEqual(await ends(read, also), []);
   });
 
-  it('finds rows from the one that holds an offset on, a few at a time', async () => {
+  it('returns rows from the requested offset, within the limits', async () => {
     const one = await opened(world, 1, 0);
     await fillRows(world, one, ['aaaaa', 'bbbbb', 'ccccc', 'ddddd']);
     const bases = async (offset: number, limits = {}): Promise<number[]> =>
@@ -159,7 +159,7 @@ await onBothKinds('sequencer', (begin) => {
     assert.deepEqual(await bases(20), []);
   });
 
-  it('refuses partitions of an older epoch, of an older claim, or at another offset, and only those', async () => {
+  it('rejects only the partitions with a stale epoch, a stale claim or a wrong offset', async () => {
     const partitions = [];
     for (let i = 0; i < 5; i++) partitions.push(await opened(world, i, 0));
     const [epoch, claim, ahead, behind, good] = partitions as [
@@ -192,7 +192,7 @@ await onBothKinds('sequencer', (begin) => {
     assert.deepEqual(await sequencer.claim([{ number: epoch.number, leaderEpoch: 0 }]), new Map());
   });
 
-  it('commits with an object once, if it was noted before', async () => {
+  it('commits an object only once, and only if it was reserved', async () => {
     const [one, two] = [await opened(world, 1, 0), await opened(world, 2, 0)];
     const [object, unknown] = [newObjectId(random), newObjectId(random)];
     await sequencer.reserve([object]);
@@ -211,14 +211,14 @@ await onBothKinds('sequencer', (begin) => {
     });
   });
 
-  it('opens a partition for its leader in this epoch alone', async () => {
+  it('opens a partition only in its current leader epoch', async () => {
     const first = await opened(world, 1, 4);
     const ask = async (leaderEpoch: number, partition = 1): Promise<number | undefined> =>
       (await sequencer.open([{ topicId: TOPIC_ID, partition, leaderEpoch }]))[0]?.claim;
     assert.equal(await ask(3), undefined);
     assert.equal(await ask(5), undefined);
     assert.equal(await ask(4, 9), undefined);
-    assert.equal(await ask(4), first.claim + 1, 'the one before is fenced, even in the same epoch');
+    assert.equal(await ask(4), first.claim + 1, 'the previous claim is fenced even in the same epoch');
     await world.deleteTopic();
     assert.equal(await ask(4), undefined);
     assert.deepEqual(
@@ -245,7 +245,7 @@ await onBothKinds('sequencer', (begin) => {
     assert.deepEqual((await opened(world, 2, 1)).snapshot, { offset: 5, content: undefined, epochs: [] });
   });
 
-  it('saves aborted transactions once, and finds them up to the first that is enough', async () => {
+  it('saves each aborted transaction once, and stops a search at the last relevant entry', async () => {
     const { number } = await opened(world, 1, 0);
     const aborted = [0, 1, 2, 3].map((i) => ({
       producerId: 10 + i,
@@ -262,7 +262,7 @@ await onBothKinds('sequencer', (begin) => {
     assert.deepEqual(await sequencer.aborted(number, 5, 100, 15), aborted.slice(0, 2));
   });
 
-  it('finds rows by place and by time, without their bytes', async () => {
+  it('finds spans by offset and by timestamp', async () => {
     const one = await opened(world, 1, 0);
     const times = [5, 9, 7, 9, -1];
     const object = newObjectId(random);
@@ -286,7 +286,7 @@ await onBothKinds('sequencer', (begin) => {
     assert.deepEqual(await sequencer.findLargestTime(one.number, 8), spans[4]);
   });
 
-  it('moves the start forward only, for the leader alone, and frees what lies before', async () => {
+  it('advances the start offset only for the leader, never backwards, and frees earlier rows', async () => {
     const one = await opened(world, 1, 0);
     const { number } = one;
     await fillRows(world, one, ['aaa', 'bb', 'cccc']);
@@ -300,7 +300,7 @@ await onBothKinds('sequencer', (begin) => {
       },
     ]);
     assert.equal(await sequencer.moveStart({ number, leaderEpoch: 1 }, 4), undefined);
-    assert.equal(await sequencer.moveStart({ number, leaderEpoch: 0 }, 10), undefined, 'it ends before');
+    assert.equal(await sequencer.moveStart({ number, leaderEpoch: 0 }, 10), undefined, 'offset beyond the log end');
     assert.deepEqual(await sequencer.moveStart({ number, leaderEpoch: 0 }, 5), {
       startOffset: 5,
       freedBytes: 5,
@@ -315,7 +315,7 @@ await onBothKinds('sequencer', (begin) => {
     assert.deepEqual((await sequencer.spans(number, 0, 10)).length, 1);
   });
 
-  it('puts what many commits have of a partition into few rows, in order, and leaves what lies in objects', async () => {
+  it('combines consecutive inline commits into one row and leaves object rows unchanged', async () => {
     const [one, two] = [await opened(world, 1, 0), await opened(world, 2, 0)];
     const object = newObjectId(random);
     await sequencer.reserve([object]);
@@ -338,7 +338,7 @@ await onBothKinds('sequencer', (begin) => {
     assert.deepEqual(await texts(two), [[0, 3, 'xyz']]);
   });
 
-  it('gives a partition to another process with all that the one before has committed, which goes on with the others', async () => {
+  it('hands a partition and its commits to a new writer while the old writer keeps its other partitions', async () => {
     const [taken, kept] = [await opened(world, 1, 0), await opened(world, 2, 0)];
     await sequencer.commit(group({ to: taken, from: 0, texts: ['ab'] }, { to: kept, from: 0, texts: ['c'] }));
     const other = new TurnSequencer(world.tables, newObjectId(random));
@@ -357,13 +357,13 @@ await onBothKinds('sequencer', (begin) => {
     assert.deepEqual([ends.get(taken.number)?.nextOffset, ends.get(kept.number)?.nextOffset], [3, 2]);
   });
 
-  it('refuses everything after a commit without an answer, until it was asked what became of it', async () => {
+  it('rejects commits after a lost response until the claim is renewed', async () => {
     const silent = new TurnSequencer(withoutAnswer(world.tables), newObjectId(random));
     await world.lead(1, 0);
     const [to] = await silent.open([{ topicId: TOPIC_ID, partition: 1, leaderEpoch: 0 }]);
     const first = group({ to: to!, from: 0, texts: ['a'] });
     await assert.rejects(silent.commit(first), { code: 'UNKNOWN' });
-    assert.deepEqual((await silent.commit(first)).refused, [to!.number], 'it would be there twice');
+    assert.deepEqual((await silent.commit(first)).refused, [to!.number], 'the batch would be duplicated');
     assert.deepEqual((await silent.claim(first.heads)).get(to!.number)?.nextOffset, 1);
   });
 });
@@ -376,7 +376,7 @@ function withoutAnswer(tables: SequencerTables): SequencerTables {
       async (...args: unknown[]) => {
         const method = Reflect.get(target, name) as (...args: unknown[]) => Promise<unknown>;
         const answer = await method.apply(target, args);
-        if (name === 'commit') throw new DatabaseError('UNKNOWN', 'no answer');
+        if (name === 'commit') throw new DatabaseError('UNKNOWN', 'no response');
         return answer;
       },
   });

@@ -131,7 +131,7 @@ export interface Ends {
 export interface FollowedPartition extends Ends {
   readonly number: number;
   readonly sizeInBytes: number;
-  readonly snapshot: Omit<Snapshot, 'number'> | undefined;
+  readonly snapshot: Omit<Snapshot, 'logId'> | undefined;
 }
 
 export interface OpenedPartition extends Claim, FollowedPartition {}

@@ -13,7 +13,7 @@ import { TurnSequencer } from './turn-sequencer.ts';
 const AT_ONCE = { intentMs: 0, graceMs: 0, againMs: 0 };
 const LONG = 'x'.repeat(300 * KB);
 
-await onBothKinds('settler', (begin) => {
+await onBothKinds('materializer', (begin) => {
   /** Makes two large commits to one partition and a small one to another, then starts the upload. */
   async function uploading() {
     const world = await begin();
@@ -47,7 +47,7 @@ await onBothKinds('settler', (begin) => {
     return { world, sequencer, id, long, short, finish, places, uploads: beginUpload.mock };
   }
 
-  it('names an object for long runs, keeps short ones, and forgets nothing that came meanwhile', async () => {
+  it('moves large runs to an object, keeps small runs inline, and preserves commits made during the upload', async () => {
     const { world, sequencer, id, long, short, finish, places } = await uploading();
     await sequencer.commit(group({ to: short, from: 1, texts: ['bc'] }));
     await finish();
@@ -62,14 +62,14 @@ await onBothKinds('settler', (begin) => {
     assert.deepEqual(await places(short), [1, 2]);
   });
 
-  it('lets no reader wait for the upload, whose object is swept then', async () => {
+  it('does not make a reader wait for the upload, and garbage collects the unused object', async () => {
     const { world, finish, places } = await uploading();
     assert.deepEqual(await places(), [LONG.length, LONG.length]);
     await finish();
     assert.equal(await world.upkeep.doom(AT_ONCE), 1);
   });
 
-  it('does without an upload after one that came too late', async () => {
+  it('skips the upload after a wasted one', async () => {
     const { sequencer, long, finish, places, uploads } = await uploading();
     await places();
     await finish();
@@ -78,7 +78,7 @@ await onBothKinds('settler', (begin) => {
     assert.equal(uploads.callCount(), 1);
   });
 
-  it('does not wait for the upload when it stops: the journal has everything', async () => {
+  it('stops without waiting for the upload and leaves the entries in the journal', async () => {
     const { world, sequencer } = await uploading();
     const settled = sequencer.settler.unhurried();
     sequencer.settler.stop();
@@ -86,14 +86,14 @@ await onBothKinds('settler', (begin) => {
     assert.equal((await world.tables.journalEnds()).length, 1);
   });
 
-  it('names no object that the sweeper has given up', async () => {
+  it('does not reference an object that was marked for deletion', async () => {
     const { world, finish, places } = await uploading();
     assert.equal(await world.upkeep.doom(AT_ONCE), 1);
     await finish();
     assert.deepEqual(await places(), [LONG.length, LONG.length]);
   });
 
-  it('leaves commits of others to them, unless they are still there the next time', async () => {
+  it('materializes entries of another writer only if they are still present at the next call', async () => {
     const { world } = await uploading();
     await world.sequencer.settler.leftOver();
     assert.equal((await world.tables.journalEnds()).length, 1);
@@ -110,7 +110,7 @@ async function write(world: ClusterWorld, log: PartitionLog, commits: number): P
   }
 }
 
-it('a steady writer costs an object every few seconds, and nothing is read back for it', async (t) => {
+it('a steady producer creates one object every few seconds, without reading data back', async (t) => {
   const world = new ClusterWorld();
   const readBack = t.mock.method(world.upkeep, 'inlineBytes').mock;
   await write(world, await world.start().lead(0), 140);
@@ -119,7 +119,7 @@ it('a steady writer costs an object every few seconds, and nothing is read back 
   assert.deepEqual(await readAll(world, await world.start().lead(0, 1)), range(0, 140));
 });
 
-it('he goes on while the store is away, and the journal stays small', async () => {
+it('a steady producer continues during an object storage outage, and the journal stays small', async () => {
   const world = new ClusterWorld({ settleBytes: 1024 * KB });
   const log = await world.start().lead(0);
   world.objects.setAvailable(false);
@@ -129,7 +129,7 @@ it('he goes on while the store is away, and the journal stays small', async () =
   assert.deepEqual(await readAll(world, await world.start().lead(0, 1)), range(0, 140));
 });
 
-it('his partition is taken over without the store', async () => {
+it('failover succeeds during an object storage outage', async () => {
   const world = new ClusterWorld({ snapshotBytes: Infinity });
   await write(world, await world.start().lead(0), 60);
   assert.equal(world.objects.objects.size, 1);

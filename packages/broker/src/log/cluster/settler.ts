@@ -199,8 +199,7 @@ export class Settler {
     if (outcome !== 'broken') return outcome === 'done';
     throw new LogError(
       'FAILED',
-      'PostgreSQL has batches that do not begin where their partitions end: the database was restored to an older state, or a standby that lacked the newest ' +
-        'commits has taken over.',
+      'The journal in PostgreSQL has batches that do not start at the end offset of their partition. The database was restored from an older backup, ' + 'or failed over to a standby that lacked the latest commits.',
     );
   }
 }

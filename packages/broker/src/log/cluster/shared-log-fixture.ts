@@ -54,7 +54,7 @@ export class ClusterWorld {
 
   /** Materializes the whole journal now instead of waiting for the background task. */
   emptyJournal(): Promise<void> {
-    return new TurnSequencer(this.sequencer, 'somebody').settler.all();
+    return new TurnSequencer(this.sequencer, 'test-writer').settler.all();
   }
 }
 

@@ -7,8 +7,8 @@ import { ClusterWorld, partitionId } from './shared-log-fixture.ts';
 
 const ALL = { maxBytes: 1024 * KB, atLeastOneBatch: true, upToOffset: Infinity };
 
-describe('the log of the cluster engine', () => {
-  it('makes what waits of all partitions count by one commit, and tells each observer', async () => {
+describe('ClusterLogStore', () => {
+  it('commits the pending batches of all partitions together and notifies each observer', async () => {
     const world = new ClusterWorld();
     const process = world.start();
     const logs = [await process.lead(0), await process.lead(1)];
@@ -26,10 +26,10 @@ describe('the log of the cluster engine', () => {
     }
     await world.emptyJournal();
     assert.equal(world.sequencer.partitions[0]!.rows.length, 1);
-    assert.equal(world.objects.objects.size, 0, 'a few bytes need no object');
+    assert.equal(world.objects.objects.size, 0, 'small batches need no object');
   });
 
-  it('puts many bytes into one object for many partitions, and small appends of others do not wait for it', async () => {
+  it('uploads large appends of many partitions as one object without delaying small appends of others', async () => {
     const world = new ClusterWorld({ inlineMaxBytes: 256 * KB, inlinePartitionMaxBytes: 128 * KB });
     const process = world.start();
     const logs = [await process.lead(0), await process.lead(1), await process.lead(2)];
@@ -54,7 +54,7 @@ describe('the log of the cluster engine', () => {
     assert.deepEqual(await readAll(world, logs[0]!), range(0, 21));
   });
 
-  it('gives the next owner everything that counted, from rows and objects', async () => {
+  it('gives the next leader all committed batches, from rows and objects', async () => {
     const world = new ClusterWorld();
     const first = await world.start().lead(0);
     for (let group = 0; group < 5; group++) {
@@ -73,7 +73,7 @@ describe('the log of the cluster engine', () => {
     assert.deepEqual(await readAll(world, second, 17), range(17, 50));
   });
 
-  it('lets the next owner begin with the last snapshot', async () => {
+  it('restores the next leader from the latest snapshot', async () => {
     const world = new ClusterWorld({ snapshotIntervalMs: 1000 });
     const process = world.start();
     const log = await process.lead(0, 3);
@@ -88,7 +88,7 @@ describe('the log of the cluster engine', () => {
     assert.deepEqual(opened.endOffsetOfEpoch(3), { epoch: 3, endOffset: 7 });
   });
 
-  it('refuses an owner whose epoch is over, and gives back what did not count', async () => {
+  it('fences a leader with a stale epoch and discards its uncommitted batches', async () => {
     const world = new ClusterWorld();
     const old = world.start();
     const before = await old.lead(0);
@@ -103,7 +103,7 @@ describe('the log of the cluster engine', () => {
     assert.deepEqual(old.witnesses[0]!.take(), ['discarded 2 FENCED']);
     assert.equal(before.endOffset, 2);
     assert.throws(() => appendMany(before, 1), { code: 'FENCED' });
-    assert.equal(other.durableEndOffset, 1, 'the others of the group count');
+    assert.equal(other.durableEndOffset, 1, 'other partitions in the group are committed');
     assert.equal(after.endOffset, 2);
     appendMany(after, 1, { epoch: 1 });
     await world.settle();
@@ -111,7 +111,7 @@ describe('the log of the cluster engine', () => {
     await assert.rejects(old.open(0, 0), { code: 'FENCED' });
   });
 
-  it('finds out what became of a commit without an answer, whatever became of it', async () => {
+  it('resolves the outcome of a commit that got no response', async () => {
     for (const code of ['LOST', 'DROPPED', 'LATE'] as const) {
       const world = new ClusterWorld();
       const process = world.start();
@@ -120,7 +120,7 @@ describe('the log of the cluster engine', () => {
       appendMany(log, 3);
       await world.settle(7_000);
       appendMany(log, 1);
-      assert.equal(log.durableEndOffset, 0, `${code}: nobody is told before it is known`);
+      assert.equal(log.durableEndOffset, 0, `${code}: nothing is acknowledged while the outcome is unknown`);
       await world.settle(60_000);
       assert.equal(log.durableEndOffset, 4, code);
       assert.deepEqual(
@@ -132,7 +132,7 @@ describe('the log of the cluster engine', () => {
     }
   });
 
-  it('holds what is appended while PostgreSQL is away, refuses what is too much, and goes on by itself', async () => {
+  it('buffers appends up to a limit during a PostgreSQL outage, then recovers', async () => {
     const world = new ClusterWorld({ unwrittenMaxBytes: 10 * KB, pressureBytes: 4 * KB });
     const process = world.start();
     const log = await process.lead(0);
@@ -152,7 +152,7 @@ describe('the log of the cluster engine', () => {
     appendMany(log, 1);
   });
 
-  it('uploads again, under another id, what the sweeper took for forgotten', async () => {
+  it('uploads again under a new ID if the object was marked for deletion', async () => {
     const world = new ClusterWorld();
     const process = world.start();
     const log = await process.lead(0);
@@ -166,7 +166,7 @@ describe('the log of the cluster engine', () => {
     assert.deepEqual(await readAll(world, await world.start().lead(0, 1)), range(0, 20));
   });
 
-  it('stops when PostgreSQL has forgotten what it had confirmed', async () => {
+  it('fails when PostgreSQL has lost a confirmed commit', async () => {
     const world = new ClusterWorld();
     const process = world.start();
     const log = await process.lead(0);
@@ -182,7 +182,7 @@ describe('the log of the cluster engine', () => {
     assert.throws(() => appendMany(log, 1), { code: 'FAILED' });
   });
 
-  it('tells who waits that the partition was released, and closes only when all is stored', async () => {
+  it('discards pending batches on release and commits them on close', async () => {
     const world = new ClusterWorld();
     const process = world.start();
     const [released, kept] = [await process.lead(0), await process.lead(1)];
@@ -196,8 +196,8 @@ describe('the log of the cluster engine', () => {
   });
 });
 
-describe('what readers ask of the log besides', () => {
-  it('finds batches by time, in memory or not', async () => {
+describe('ClusterPartitionLog', () => {
+  it('finds stored batches by timestamp', async () => {
     const world = new ClusterWorld();
     const first = await world.start().lead(0);
     for (const timestamp of [100, 300, 200, 500, 400]) {
@@ -218,7 +218,7 @@ describe('what readers ask of the log besides', () => {
     assert.deepEqual([await found(0), (await world.run(log.findMaxTimestamp()))?.baseOffset], [7, 7]);
   });
 
-  it('knows aborted transactions, also those that the owner before has saved', async () => {
+  it('returns aborted transactions, including those saved by the previous leader', async () => {
     const world = new ClusterWorld({ snapshotIntervalMs: 1000 });
     const log = await world.start().lead(0);
     const aborted = range(0, 600).map((i) => ({
@@ -246,7 +246,7 @@ describe('what readers ask of the log besides', () => {
     await world.run(log.deleteBefore(1100).catch(() => {}));
   });
 
-  it('forgets what lies before a new start, and the next owner begins there', async () => {
+  it('deletes rows below a new start offset, which the next leader inherits', async () => {
     const world = new ClusterWorld();
     const process = world.start();
     const log = await process.lead(0);
@@ -265,7 +265,7 @@ describe('what readers ask of the log besides', () => {
     await assert.rejects(world.run(log.deleteBefore(15)), { code: 'FENCED' });
   });
 
-  it('drops by retention what is too old or too much', async () => {
+  it('applies time and size retention', async () => {
     const world = new ClusterWorld();
     const now = world.scheduler.clock.now();
     const process = world.start();

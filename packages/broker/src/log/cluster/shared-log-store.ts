@@ -219,14 +219,14 @@ export class ClusterLogStore implements SharedLogStore {
     if (opened === undefined)
       throw new LogError(
         'FENCED',
-        `${id.topic}-${partition} is not led here in epoch ${leaderEpoch} any more.`,
+        `This broker is no longer the leader of ${id.topic}-${partition} in epoch ${leaderEpoch}.`,
       );
     const log = new SharedPartitionLog(this.#context, id, leaderEpoch, opened, config, observer);
     const replayed = await replay(this.#stored, log, opened, observer).catch((cause: unknown) => {
       if (!(cause instanceof LogError)) throw cause;
       throw new LogError(
         cause.code,
-        `${id.topic}-${partition} (number ${opened.number} in PostgreSQL) cannot be taken over. ${cause.message}`,
+        `Cannot become leader of ${id.topic}-${partition} (log ${opened.number} in PostgreSQL). ${cause.message}`,
         { cause },
       );
     });
@@ -308,7 +308,7 @@ export class ClusterLogStore implements SharedLogStore {
       await log.applyRetention(expiryNow(this.#clock)).catch((error: unknown) => {
         if (log.gone) return;
         const { topic, partition } = log.id;
-        this.#logger?.warn({ topic, partition }, `Retention failed: ${(error as Error).message}`);
+        this.#logger?.warn({ event: 'storage.retention_failed', topic, partition, err: error }, 'log retention failed');
       });
     });
   }
@@ -327,7 +327,7 @@ export class ClusterLogStore implements SharedLogStore {
     return this.#memory.exhausted
       ? new LogError(
           'UNAVAILABLE',
-          `${this.#memory.unwrittenBytes} bytes wait for PostgreSQL or the object store, which cannot be reached or keep up`,
+          `${this.#memory.unwrittenBytes} bytes are waiting for PostgreSQL or object storage, which is ` + 'unavailable or too slow',
         )
       : undefined;
   }

@@ -258,7 +258,7 @@ export class SharedPartitionLog
   async deleteBefore(offset: number): Promise<void> {
     if (offset <= this.startOffset) return;
     if (offset > this.durableEndOffset)
-      throw new RangeError(`cannot delete before ${offset}: the log ends at ${this.durableEndOffset}`);
+      throw new RangeError(`Cannot delete records before offset ${offset}: the log end offset is ${this.durableEndOffset}.`);
     this.#wantedStart = Math.max(this.#wantedStart, offset);
     const start = await this.#moveStart(offset);
     if (start === undefined) this.fenced();
@@ -348,6 +348,6 @@ export class SharedPartitionLog
   }
 
   #fence(): LogError {
-    return new LogError('FENCED', `${this.name} is not led here any more, or in another epoch.`);
+    return new LogError('FENCED', `This broker is no longer the leader of ${this.name} in this epoch.`);
   }
 }

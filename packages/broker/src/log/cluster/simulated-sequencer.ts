@@ -40,7 +40,7 @@ export interface SimulatedPartition {
   bytes: number;
   deleted: boolean;
   rows: StoredRow[];
-  snapshot: Omit<Snapshot, 'number'> | undefined;
+  snapshot: Omit<Snapshot, 'logId'> | undefined;
   aborted: AbortedTransaction[];
 }
 
@@ -101,7 +101,7 @@ export class SimulatedSequencer implements SequencerTables {
     const name = `${partition} ${topicId}`;
     const known = this.#byName.get(name);
     if (known !== undefined) {
-      assert(leaderEpoch > known.leaderEpoch, 'epochs grow');
+      assert(leaderEpoch > known.leaderEpoch, 'the leader epoch must increase');
       known.leaderEpoch = leaderEpoch;
       void this.endTurn(known.writer);
       return;

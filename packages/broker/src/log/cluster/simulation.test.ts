@@ -21,8 +21,8 @@ async function isFound(
   return false;
 }
 
-describe('a simulated cluster whose leaders change while everything fails', () => {
-  it('keeps every acknowledged batch, once, where it was', async () => {
+describe('cluster simulation with leader changes and faults', () => {
+  it('keeps every acknowledged batch exactly once, at its offset', async () => {
     for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
       const { problems, badReads } = await simulate({ seed });
       assert.ok(badReads > 0);
@@ -30,15 +30,15 @@ describe('a simulated cluster whose leaders change while everything fails', () =
     }
   });
 
-  it('has two owners write when commits do not check their fence, and the second finds out', async () => {
-    assert(await isFound({ fence: true }, /only this process writes there/));
+  it('detects two writers when the fencing check is disabled', async () => {
+    assert(await isFound({ fence: true }, /this process is the only writer/));
   });
 
-  it('loses acknowledged batches when they do not check where the partition ends either', async () => {
+  it('loses acknowledged batches when the end offset check is also disabled', async () => {
     assert(await isFound({ fence: true, offset: true }, /acknowledged .* is lost/));
   });
 
-  it('loses some when they do not check that the intent of their object is open', async () => {
+  it('loses acknowledged batches when the object intent check is disabled', async () => {
     assert(await isFound({ intent: true }, /acknowledged .* is lost/));
   });
 
@@ -55,6 +55,6 @@ describe('a simulated cluster whose leaders change while everything fails', () =
   });
 
   it('reports intact data as corrupt when a bad read is not retried', async () => {
-    assert(await isFound({ readRetries: true }, /is damaged at byte/));
+    assert(await isFound({ readRetries: true }, /are corrupt at byte/));
   });
 });

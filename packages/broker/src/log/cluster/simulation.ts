@@ -178,16 +178,12 @@ class Simulation {
       reserve: 0.05,
       rows: 0.02,
       follow: 0.02,
-      noted: 0.05,
-      confirm: 0.05,
-      settle: 0.05,
+      readJournalBytes: 0.05, awaitReplication: 0.05, materialize: 0.05,
       saveSnapshots: 0.1,
-      unmerged: 0.02,
+      listUnmerged: 0.02,
       inlineBytes: 0.02,
       replace: 0.1,
-      doom: 0.1,
-      doomed: 0.05,
-      removed: 0.1,
+      markForDeletion: 0.1, listDeletable: 0.05, markRemoved: 0.1,
     });
     objects.faults.setRates({ put: 0.05, get: 0.02, remove: 0.1 });
     this.#clocksAndReads.startBadReads(objects);
@@ -314,7 +310,7 @@ class Simulation {
       const limits = { maxBytes: 8 * KB, atLeastOneBatch: true, upToOffset: to };
       const { buffers } = await log.read(offset, limits);
       if (buffers.length === 0)
-        throw new LogError('CORRUPT', `nothing at ${offset} of ${partition}, below ${to}`);
+        throw new LogError('CORRUPT', `no data at offset ${offset} of partition ${partition}, which ends at ${to}`);
       for (const bytes of buffers) {
         for (const at of batchPositions(bytes)) {
           const id = new DataView(bytes.buffer, bytes.byteOffset + at).getUint32(ID_AT);
@@ -366,7 +362,7 @@ class Simulation {
   #checkObjects(): void {
     const { sequencer, objects } = this.#world;
     for (const key of objects.objects.keys())
-      if (!sequencer.objects.has(key.slice('log/'.length))) this.#problems.push(`${key} is nobody's`);
+      if (!sequencer.objects.has(key.slice('log/'.length))) this.#problems.push(`${key} is not tracked in the database`);
   }
 
   #later(maxMs: number, work: () => void): void {

@@ -16,7 +16,7 @@ const FILL = `insert into journal select '${WRITER}', turn, '{}', '', repeat('x'
 
 const real = await testDatabase('statements');
 
-it('no commit is compared with every other one', { skip: real.missing }, async (t) => {
+it('journal statements do not use a quadratic plan', { skip: real.missing }, async (t) => {
   const database = await openPostgres({ url: real.url, clock: new NodeClock() });
   t.after(() => database.close().then(() => real.drop()));
   await migrate(database);

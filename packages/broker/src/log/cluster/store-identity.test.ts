@@ -13,8 +13,8 @@ import { checkStoreIdentity, hasStore } from './store-identity.ts';
 const place = await testDatabase('store_identity');
 after(() => place.drop());
 
-describe('the object store of a cluster', { skip: place.missing }, () => {
-  it('is the one that its first process was started with', async () => {
+describe('checkStoreIdentity', { skip: place.missing }, () => {
+  it('accepts only the bucket that the first process registered', async () => {
     const database = await openPostgres({ url: place.url, clock: new NodeClock() });
     try {
       await migrate(database);

@@ -122,7 +122,7 @@ export class StoredBatches {
     if (first !== undefined && first.baseOffset > offset) {
       throw new LogError(
         'CORRUPT',
-        `Nothing is stored of partition ${partition} from offset ${offset} to ${first.baseOffset - 1}, though there is more behind.`,
+        `Log ${partition} has a gap: no data is stored for offsets ${offset} to ${first.baseOffset - 1}.`,
       );
     }
     return rows.map((row) => {
@@ -204,7 +204,7 @@ export class StoredBatches {
       return;
     }
     const length = await this.#blocks.read(objectKey(row.object!), row.position + position, into);
-    if (length < into.length) throw damaged(row, position + length, 'the object ends before');
+    if (length < into.length) throw damaged(row, position + length, 'the object is truncated');
   }
 }
 
@@ -301,14 +301,14 @@ export async function verifiedRow(
  * @throws LogError CORRUPT
  */
 export function checkedRow(partition: number, row: Span & RowPlace, bytes: Uint8Array): readonly number[] {
-  if (bytes.length < row.length) throw damaged(row, bytes.length, 'it ends before');
+  if (bytes.length < row.length) throw damaged(row, bytes.length, 'the data is truncated');
   const starts: number[] = [];
   const seed = maskSeed(row.object, partition);
   let next = row.baseOffset;
   for (let at = 0; at < row.length;) {
     const size = sizeOfBatch(bytes, at, row.length, next, row, at, seed);
     // The whole row is available, so an incomplete batch is corrupt.
-    if (size === undefined) throw damaged(row, at, 'there is no batch');
+    if (size === undefined) throw damaged(row, at, 'invalid batch header');
     starts.push(at);
     next = batchLastOffset(bytes, at) + 1;
     at += size;
@@ -333,19 +333,19 @@ function sizeOfBatch(
   const size = plausibleBatchSize(bytes.subarray(0, end), at, expected);
   if (size === undefined) {
     if (!isAll && end - at < RECORD_BATCH_OVERHEAD) return undefined;
-    throw damaged(row, position, 'there is no batch');
+    throw damaged(row, position, 'invalid batch header');
   }
   const baseOffset = batchBaseOffset(bytes, at);
   // Compaction leaves gaps.
   const follows = row.level === 2 ? baseOffset >= expected : baseOffset === expected;
   if (!follows || batchLastOffset(bytes, at) >= row.nextOffset)
-    throw damaged(row, position, 'another batch is there');
+    throw damaged(row, position, 'unexpected batch offsets');
   if (at + size > end) {
     if (position + size <= row.length) return undefined;
-    throw damaged(row, position, 'the batch is longer than what was stored');
+    throw damaged(row, position, 'the batch extends past the end of the row');
   }
   if (seed !== undefined) toggleMask(bytes, at, seed);
-  if (!hasGoodCrc(bytes, at)) throw damaged(row, position, 'the checksum of the batch is wrong');
+  if (!hasGoodCrc(bytes, at)) throw damaged(row, position, 'batch checksum mismatch');
   return size;
 }
 
@@ -360,17 +360,17 @@ function logBadRead(logger: LogLogger | undefined, partition: number, attempt: n
 }
 
 function damaged(row: Span & RowPlace, position: number, what: string): LogError {
-  const place = row.object === undefined ? 'its row' : `the object ${objectKey(row.object)}`;
+  const place = row.object === undefined ? 'the inline row' : `object ${objectKey(row.object)}`;
   const at = row.position + position;
   return new CorruptRowError(
     'CORRUPT',
-    `What is stored of offsets ${row.baseOffset} to ${row.nextOffset - 1} is damaged at byte ${at} of ${place}: ${what}.`,
+    `Offsets ${row.baseOffset} to ${row.nextOffset - 1} are corrupt at byte ${at} of ${place}: ${what}.`,
   );
 }
 
 function readError(partition: number, offset: number, error: unknown): unknown {
   if (!(error instanceof ObjectStoreError || error instanceof DatabaseError)) return error;
-  return new LogError('IO', `Cannot read partition ${partition} at offset ${offset}: ${error.message}`, {
+  return new LogError('IO', `Cannot read log ${partition} at offset ${offset}: ${error.message}`, {
     cause: error,
   });
 }

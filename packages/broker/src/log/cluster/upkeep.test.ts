@@ -9,7 +9,7 @@ import type { ReplacingRow, Upkeep } from './upkeep.ts';
 const AT_ONCE = { intentMs: 0, graceMs: 0, againMs: 0 };
 const FAR_FUTURE_MS = Date.UTC(3000);
 
-await onBothKinds('upkeep', (begin) => {
+await onBothKinds('maintenance', (begin) => {
   let world: TablesWorld;
   let upkeep: Upkeep;
   beforeEach(async () => {
@@ -40,7 +40,7 @@ await onBothKinds('upkeep', (begin) => {
   const bases = async (number: number): Promise<number[]> =>
     (await world.sequencer.spans(number, 0, 100)).map(({ baseOffset }) => baseOffset);
 
-  it('puts one row in place of several, in many partitions at once', async () => {
+  it('replaces several rows with one in multiple partitions', async () => {
     const [one, two] = [await filled(1, ['aa', 'bb', 'cc']), await filled(2, ['dd', 'ee', 'ff'])];
     assert.deepEqual(
       (await upkeep.unmerged([one, two].map((number) => ({ number, fromOffset: 0 })))).map(
@@ -81,10 +81,10 @@ await onBothKinds('upkeep', (begin) => {
     );
     const again = await opened(world, 1, 1);
     assert.equal(again.sizeInBytes, 6);
-    assert.equal(await upkeep.replace(replacement), 'lost', 'what was done is not done twice');
+    assert.equal(await upkeep.replace(replacement), 'lost', 'a repeated replacement has no effect');
   });
 
-  it('takes a compacted row for what it is: less, with fewer transactions to tell of', async () => {
+  it('a compacted row reduces the size and drops obsolete aborted transactions', async () => {
     const number = await filled(1, ['aa', 'bb', 'cc']);
     const aborted = [1, 3, 5].map((lastOffset) => ({
       producerId: 1,
@@ -114,7 +114,7 @@ await onBothKinds('upkeep', (begin) => {
     );
   });
 
-  it('replaces nothing where somebody else leads, or where rows are not as they were', async () => {
+  it('replaces nothing if the leader or the rows have changed', async () => {
     const [one, two] = [await filled(1, ['aa', 'bb', 'cc']), await filled(2, ['dd', 'ee', 'ff'])];
     await world.lead(1, 1);
     const inline = [Buffer.from('AAAA')];
@@ -148,7 +148,7 @@ await onBothKinds('upkeep', (begin) => {
     assert.deepEqual(await bases(two), [0, 4]);
   });
 
-  it('dooms objects that were never committed, and those that no row names any more', async () => {
+  it('marks uncommitted and unreferenced objects for deletion', async () => {
     const to = await opened(world, 1, 0);
     const [used, forgotten, kept] = [newObjectId(random), newObjectId(random), newObjectId(random)];
     await world.sequencer.reserve([used, forgotten, kept]);
@@ -157,9 +157,9 @@ await onBothKinds('upkeep', (begin) => {
     assert.equal(await upkeep.doom({ ...AT_ONCE, intentMs: 100_000 }), 0);
     assert.equal(await upkeep.doom(AT_ONCE), 1);
     assert.deepEqual(await upkeep.doomed(AT_ONCE, FAR_FUTURE_MS), [forgotten]);
-    assert.deepEqual(await upkeep.doomed(AT_ONCE, 0), [], "the caller's clock is behind");
+    assert.deepEqual(await upkeep.doomed(AT_ONCE, 0), [], 'too early by the caller\'s clock');
     const longGrace = { ...AT_ONCE, graceMs: 100_000 };
-    assert.deepEqual(await upkeep.doomed(longGrace, FAR_FUTURE_MS), [], "the database's clock is behind");
+    assert.deepEqual(await upkeep.doomed(longGrace, FAR_FUTURE_MS), [], 'too early by the database\'s clock');
     const late = await world.sequencer.commit(group({ to, from: 6, texts: ['dd'], object: forgotten }));
     assert.deepEqual(late.lostObjects, [forgotten]);
     await world.sequencer.moveStart({ number: to.number, leaderEpoch: 0 }, 4);
@@ -169,14 +169,14 @@ await onBothKinds('upkeep', (begin) => {
     assert.deepEqual(
       new Set(await upkeep.doomed(AT_ONCE, FAR_FUTURE_MS)),
       new Set([forgotten, used]),
-      'once more, since an upload may be late',
+      'deleted a second time in case of a late upload',
     );
     assert.deepEqual(await upkeep.doomed({ ...AT_ONCE, againMs: 100_000 }, FAR_FUTURE_MS), []);
     await upkeep.removed([forgotten, used], AT_ONCE);
     assert.deepEqual(await upkeep.doomed(AT_ONCE, FAR_FUTURE_MS), []);
   });
 
-  it('takes away what deleted topics have left', async () => {
+  it('purges the rows of deleted topics', async () => {
     const number = await filled(1, ['aa', 'bb', 'cc']);
     assert.equal(await upkeep.purge(100), false);
     assert.equal((await bases(number)).length, 3);

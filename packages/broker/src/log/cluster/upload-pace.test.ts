@@ -6,14 +6,14 @@ import { UploadPace } from './upload-pace.ts';
 
 const SETTINGS = { objectBytes: 4000, uploadLookMs: 10, uploadWaitMs: 100, uploadStalledMs: 2000 };
 
-it('uploads at once what comes after a pause, or is enough', () => {
+it('uploads immediately after an idle period or when enough bytes are pending', () => {
   const pace = new UploadPace(new SimulatedClock(), SETTINGS);
   assert.equal(pace.waitFor(1), 0);
   pace.begun();
   assert.equal(pace.waitFor(4000), 0);
 });
 
-it('waits while more comes, but not for ever', () => {
+it('lingers while batches keep arriving, up to the limit', () => {
   const clock = new SimulatedClock();
   const pace = new UploadPace(clock, SETTINGS);
   pace.begun();
@@ -25,7 +25,7 @@ it('waits while more comes, but not for ever', () => {
   assert.equal(pace.waitFor(1000), 0);
 });
 
-it('does not wait for those who wait for an answer themselves', () => {
+it('stops lingering when no more batches arrive', () => {
   const clock = new SimulatedClock();
   const pace = new UploadPace(clock, SETTINGS);
   pace.begun();
@@ -38,7 +38,7 @@ it('does not wait for those who wait for an answer themselves', () => {
   assert.equal(pace.waitFor(500), 0);
 });
 
-it('gathers behind uploads that are under way, until none has ended for long', () => {
+it('lingers while uploads are in flight, until they stall', () => {
   const clock = new SimulatedClock();
   const pace = new UploadPace(clock, SETTINGS);
   pace.begun();

@@ -63,7 +63,7 @@ function batch(records: readonly NewRecord[], options: BatchOptions = {}): Uint8
 }
 
 function contentOf(left: Filtered): unknown[] {
-  assert(typeof left !== 'string', `it was rewritten, not: ${String(left)}`);
+  assert(typeof left !== 'string', `expected a rewritten batch, got ${String(left)}`);
   assert.equal(checkBatch(left, 0, left.length, 'log'), undefined);
   return [...readRecords(left)].map(({ offset, timestamp, key, value, headers }) => [
     offset,
@@ -74,17 +74,17 @@ function contentOf(left: Filtered): unknown[] {
   ]);
 }
 
-describe('of a batch', () => {
-  it('all is kept, byte for byte, when each record is the newest of its key', async () => {
+describe('filterBatch on data', () => {
+  it('keeps the batch unchanged if every record is the latest for its key', async () => {
     assert.equal(await filter(batch([record('a', '1'), record('b', '2')]), rules({ a: 10, b: 11 })), 'keep');
     assert.equal(
       await filter(batch([record('a', '1')]), rules({})),
       'keep',
-      'keys that the map does not know',
+      'keys that are not in the map',
     );
   });
 
-  it('superseded records go; what stays keeps its offset, time and headers, and the batch its fields, whatever its codec', async () => {
+  it('removes superseded records and preserves all other fields, for every codec', async () => {
     const records = [
       record('a', '1', 500),
       record('b', '2', 700),
@@ -119,11 +119,11 @@ describe('of a batch', () => {
     }
   });
 
-  it('nothing is kept when every record is superseded or has no key', async () => {
+  it('drops the batch if every record is superseded or has no key', async () => {
     assert.equal(await filter(batch([record('a', '1'), record(null, '2')]), rules({ a: 50 })), 'drop');
   });
 
-  it('records beyond what the map has seen are kept', async () => {
+  it('keeps records beyond the mapped range', async () => {
     const bytes = batch([record('a', '1'), record('a', '2'), record(null, '3')]);
     assert.deepEqual(contentOf(await filter(bytes, rules({ a: 50 }, { mappedTo: 11 }))), [
       [11, 500, 'a', '2', 1],
@@ -131,7 +131,7 @@ describe('of a batch', () => {
     ]);
   });
 
-  it('a tombstone gets its horizon with the first compaction, stays until then, and goes', async () => {
+  it('sets a delete horizon for a tombstone and removes the tombstone at that time', async () => {
     const bytes = batch([record('a', null, 400), record('b', '2', 700)]);
     const first = (await filter(bytes, rules({ a: 10, b: 11 }))) as Uint8Array;
     assert.equal(batchDeleteHorizon(first, 0), NOW + RETENTION);
@@ -145,10 +145,10 @@ describe('of a batch', () => {
     assert.equal(await later(NOW + RETENTION - 1), 'keep');
     const last = (await later(NOW + RETENTION)) as Uint8Array;
     assert.deepEqual(contentOf(last), both.slice(1));
-    assert.equal(batchDeleteHorizon(last, 0), NOW + RETENTION, 'the base timestamp stays what it was');
+    assert.equal(batchDeleteHorizon(last, 0), NOW + RETENTION, 'the horizon is unchanged');
   });
 
-  it('timestamps survive a horizon where the broker sets them, too', async () => {
+  it('preserves LogAppendTime timestamps when setting a horizon', async () => {
     const bytes = batch([record('a', null, 400), record('b', '2', 700)], { logAppendTime: 9000 });
     const left = (await filter(bytes, rules({}))) as Uint8Array;
     assert.deepEqual(
@@ -158,7 +158,7 @@ describe('of a batch', () => {
     assert.equal(batchMaxTimestamp(left, 0), 9000);
   });
 
-  it('the header stays of the last batch of an active producer', async () => {
+  it('keeps the header of an active producer\'s last batch', async () => {
     const bytes = batch([record('a', '1')], {
       producerId: 7,
       producerEpoch: 2,
@@ -184,21 +184,21 @@ describe('of a batch', () => {
       [batchMaxTimestamp(left, 0), batchBaseTimestamp(left, 0), batchCodecId(left, 0)],
       [500, -1, 0],
     );
-    assert.equal(await filter(left, last(10)), 'keep', 'and again');
-    assert.equal(await filter(left, last(99)), 'drop', 'until there is a newer one');
+    assert.equal(await filter(left, last(10)), 'keep', 'kept by the next compaction');
+    assert.equal(await filter(left, last(99)), 'drop', 'dropped once the producer has a newer batch');
   });
 
-  it('the header stays of the last batch of all that is compacted', async () => {
+  it('keeps the header of the last batch in the compacted range', async () => {
     const left = (await filter(batch([record('a', '1')]), rules({ a: 50 }, { endOffset: 11 }))) as Uint8Array;
     assert.equal(batchRecordCount(left, 0), 0);
   });
 
-  it('of an aborted transaction nothing is kept', async () => {
+  it('drops the data of an aborted transaction', async () => {
     assert.equal(await filter(batch([record('a', '1')]), rules({ a: 10 }), true), 'drop');
   });
 });
 
-describe('of a marker', () => {
+describe('filterBatch on markers', () => {
   const marker = (): Uint8Array =>
     buildEndTransactionBatch({
       type: 'commit',
@@ -209,11 +209,11 @@ describe('of a marker', () => {
       baseOffset: 10,
     });
 
-  it('all is kept while there is data before it', async () => {
+  it('keeps a marker while its transaction has data', async () => {
     assert.equal(await filter(marker(), rules({})), 'keep');
   });
 
-  it('all is kept for delete.retention.ms more, then nothing', async () => {
+  it('drops a marker delete.retention.ms after its data was removed', async () => {
     const left = (await filter(marker(), rules({}), true)) as Uint8Array;
     assert.equal(batchRecordCount(left, 0), 1);
     assert.equal(batchDeleteHorizon(left, 0), NOW + RETENTION);
@@ -222,11 +222,11 @@ describe('of a marker', () => {
     assert.equal(
       await filter(left, rules({}, { nowMs: NOW + RETENTION }), false),
       'keep',
-      'data before it after all',
+      'kept if the transaction still has data',
     );
   });
 
-  it('the header stays when nothing else tells the epoch of the producer', async () => {
+  it('keeps the header if it is the only record of the producer\'s epoch', async () => {
     const left = (await filter(marker(), rules({}), true)) as Uint8Array;
     const later = { nowMs: NOW + RETENTION, lastOfProducer: () => ({ lastDataOffset: -1, epoch: 2 }) };
     const header = (await filter(left, rules({}, later), true)) as Uint8Array;

@@ -266,11 +266,11 @@ export async function readContent(world: Runs, log: PartitionLog): Promise<LogCo
     const limits = { maxBytes: 600, atLeastOneBatch: true, upToOffset: Infinity };
     const slice = await world.run(Promise.resolve(log.read(offset, limits)));
     if (slice.byteLength === 0)
-      throw new Error(`nothing to read at ${offset}, the log ends at ${log.durableEndOffset}`);
+      throw new Error(`no data at offset ${offset}, but the log ends at ${log.durableEndOffset}`);
     const bytes = Buffer.concat(slice.buffers);
     for (let at = 0; at < bytes.length; at += batchSizeInBytes(bytes, at)) {
       const problem = checkBatch(bytes, at, bytes.length, 'log');
-      if (problem !== undefined) throw new Error(`the batch read at ${offset} is bad: ${problem}`);
+      if (problem !== undefined) throw new Error(`invalid batch at offset ${offset}: ${problem}`);
       const baseOffset = batchBaseOffset(bytes, at);
       const lastOffset = batchLastOffset(bytes, at);
       if (lastOffset < offset || (batches.at(-1)?.lastOffset ?? -1) >= baseOffset)
@@ -370,7 +370,7 @@ export async function checkContent(run: CompactedRun): Promise<LogContent> {
     const timestamp = 1000 + offset;
     const found = await world.run(log.findByTimestamp(timestamp));
     const expected = content.batches.find((batch) => batch.maxTimestamp >= timestamp);
-    assert.equal(found?.baseOffset, expected?.baseOffset, `the first batch of ${timestamp} or later`);
+    assert.equal(found?.baseOffset, expected?.baseOffset, `the first batch at or after timestamp ${timestamp}`);
   }
   return content;
 }

@@ -17,9 +17,9 @@ async function looksAfter(cause: string): Promise<number> {
     async dirtiness() {
       looks += 1;
       if (looks > 1) return { isDue: false, ratio: 0 };
-      throw new LogError('IO', 'cannot be read', { cause: Object.assign(new Error(), { code: cause }) });
+      throw new LogError('IO', 'read failed', { cause: Object.assign(new Error(), { code: cause }) });
     },
-    compact: () => assert.fail('nothing is due'),
+    compact: () => assert.fail('no compaction is due'),
   };
   const cleaner = (): never => ({ enabled: true, backoffMs: BACKOFF_MS }) as never;
   const compactor = new Compactor({ clock: scheduler.clock, logger: undefined, logs: () => [log], cleaner });
@@ -28,7 +28,7 @@ async function looksAfter(cause: string): Promise<number> {
   return looks;
 }
 
-it('leaves a log alone that cannot be read, but not because the database was away', async () => {
+it('skips an unreadable log permanently, but retries after a database outage', async () => {
   assert.equal(await looksAfter('NOT_FOUND'), 1);
   assert.equal(await looksAfter('UNAVAILABLE'), 10);
 });

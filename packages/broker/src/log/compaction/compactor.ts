@@ -108,20 +108,19 @@ export class Compactor {
     if (code === 'FAILED' || code === 'CLOSED' || isOutage(error)) return true;
     if (code === 'NO_SPACE') {
       this.#parts.logger?.warn(
-        { partition: log.name },
-        `Compaction has no room for the new segments and is tried again later: ${error.message}`,
+        { event: 'compaction.no_space', partition: log.name, err: error }, 'not enough space for compaction, will retry',
       );
       return false;
     }
     this.#uncleanable.add(log);
     this.#parts.logger?.warn(
-      { partition: log.name, err: error },
-      `Compaction failed; the partition is not compacted any more until the broker starts again: ${error.message}`,
+      { event: 'compaction.failed', partition: log.name, err: error },
+      'compaction failed, partition will not be compacted until restart',
     );
     return false;
   }
 
   #tell(log: CompactedLog, result: CompactionResult, tookMs: number): void {
-    this.#parts.logger?.info?.({ partition: log.name, ...result, tookMs }, 'A log was compacted.');
+    this.#parts.logger?.info?.({ event: 'compaction.completed', partition: log.name, ...result, tookMs }, 'log compacted');
   }
 }

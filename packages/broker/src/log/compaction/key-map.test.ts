@@ -7,8 +7,8 @@ import { KEY_MAP_SLOT_BYTES, KeyMap } from './key-map.ts';
 
 const MANY = 1000 * KEY_MAP_SLOT_BYTES;
 
-describe('a key map', () => {
-  it('knows the newest offset of every key, as a Map of strings does', () => {
+describe('KeyMap', () => {
+  it('returns the latest offset of every key, like a Map', () => {
     fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 3 }), { maxLength: 200 }), (keys) => {
         const map = new KeyMap(MANY, 0.9);
@@ -24,7 +24,7 @@ describe('a key map', () => {
     );
   });
 
-  it('takes as many keys as its memory holds, then no other, but goes on noting those it has', () => {
+  it('rejects new keys when full but still updates existing keys', () => {
     const map = new KeyMap(20 * KEY_MAP_SLOT_BYTES, 0.9);
     assert.equal(map.capacity, 18);
     for (let i = 0; i < 18; i++) assert(map.put(Buffer.from(`key-${i}`), i));
@@ -34,7 +34,7 @@ describe('a key map', () => {
     assert.equal(map.get(Buffer.from('one more')), -1);
   });
 
-  it('takes 24 bytes a key, and no more memory than the keys can need', () => {
+  it('uses 24 bytes per slot and allocates no more than maxKeys needs', () => {
     const stated = new KeyMap(2400, 0.5);
     assert.deepEqual([stated.memoryBytes, stated.capacity], [2400, 50]);
     const small = new KeyMap(128 * 1024 * 1024, 0.9, 10);
@@ -42,13 +42,13 @@ describe('a key map', () => {
     for (let i = 0; i < 10; i++) assert(small.put(Buffer.from(`key-${i}`), i));
   });
 
-  it('holds offsets up to 2^53, and the empty key', () => {
+  it('supports offsets up to 2^53 and the empty key', () => {
     const map = new KeyMap(MANY, 1);
     assert(map.put(new Uint8Array(0), Number.MAX_SAFE_INTEGER - 1));
     assert.equal(map.get(new Uint8Array(0)), Number.MAX_SAFE_INTEGER - 1);
   });
 
-  it('works with the smallest memory that can be set', () => {
+  it('works with the minimum memory size', () => {
     const map = new KeyMap(0, 0.9);
     assert.equal(map.capacity, 1);
     assert(map.put(Buffer.from('a'), 1));

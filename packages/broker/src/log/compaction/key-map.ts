@@ -54,7 +54,7 @@ export class KeyMap {
       this.#size += 1;
       this.#digests.set(this.#digest, slot * DIGEST_WORDS);
     }
-    assert(offset >= this.#ends[slot]! - 1, 'keys are noted in the order of their offsets');
+    assert(offset >= this.#ends[slot]! - 1, 'keys must be added in offset order');
     this.#ends[slot] = offset + 1;
     return true;
   }

@@ -29,16 +29,16 @@ function marker(fates: TransactionFates, producerId: number, baseOffset: number,
   return [removable, told?.lastOffset];
 }
 
-describe('transactions in the order of the log', () => {
-  it('are aborted from the first offset to the marker, of that producer alone', () => {
+describe('TransactionOutcomes', () => {
+  it('treats a producer\'s batches as aborted from the first offset to the marker', () => {
     const fates = new TransactionFates([aborted(7, 10, 14), aborted(7, 20, 22)]);
-    assert.equal(data(fates, 7, 5), false, 'an earlier one, committed');
+    assert.equal(data(fates, 7, 5), false, 'an earlier, committed transaction');
     assert.deepEqual(marker(fates, 7, 6, 'commit'), [false, undefined]);
     assert.equal(data(fates, 7, 10), true);
     assert.equal(data(fates, 8, 11), false);
-    assert.equal(data(fates, 7, 12, false), false, 'outside of any transaction');
+    assert.equal(data(fates, 7, 12, false), false, 'a non-transactional batch');
     assert.equal(data(fates, 7, 13), true);
-    assert.deepEqual(marker(fates, 7, 14, 'abort'), [false, 14], 'readers have to be told');
+    assert.deepEqual(marker(fates, 7, 14, 'abort'), [false, 14], 'consumers still need the aborted entry');
     assert.equal(data(fates, 7, 16), false);
     assert.deepEqual(marker(fates, 7, 17, 'commit'), [false, undefined]);
     assert.deepEqual(marker(fates, 8, 18, 'commit'), [false, undefined]);
@@ -46,7 +46,7 @@ describe('transactions in the order of the log', () => {
     assert.deepEqual(marker(fates, 7, 22, 'abort'), [false, 22]);
   });
 
-  it('leave markers that may go when nothing of them is left', () => {
+  it('reports a marker as removable when its transaction has no data', () => {
     const fates = new TransactionFates([aborted(7, 10, 14)]);
     assert.deepEqual(marker(fates, 7, 14, 'abort'), [true, undefined]);
     assert.deepEqual(marker(fates, 7, 15, 'commit'), [true, undefined]);

@@ -90,7 +90,7 @@ export async function readCheckpoint(disk: Disk, folder: string): Promise<Checkp
   if (crc === undefined || Number.parseInt(crc, 16) !== crc32c(content, lineEnd + 1)) {
     throw new LogError(
       'CORRUPT',
-      `${path} is damaged (its checksum is wrong). Nothing was changed; restore the file from a backup of the folder.`,
+      `${path} is corrupt (checksum mismatch). Nothing was changed. Restore the file from a backup ` + 'of the data directory.',
     );
   }
   return JSON.parse(Buffer.from(content.subarray(lineEnd + 1)).toString('utf8')) as Checkpoint;

@@ -46,7 +46,7 @@ export class DiskState {
     if (error instanceof DiskError && error.code === 'NO_SPACE') return this.#full(error);
     const refusal = new LogError(
       'FAILED',
-      `Writing to ${this.#folder} failed: ${(error as Error).message}. What was not acknowledged is given up; a restart recovers the rest.`,
+      `Writing to ${this.#folder} failed: ${(error as Error).message}. Unacknowledged writes were ` + 'discarded. Restart the broker to recover.',
       { cause: error },
     );
     this.#refusal = refusal;
@@ -57,7 +57,7 @@ export class DiskState {
 
   /** Enters the full state at startup. */
   beginFull(): void {
-    this.#full(new DiskError('NO_SPACE', this.#folder, 'it was when the broker started'));
+    this.#full(new DiskError('NO_SPACE', this.#folder, 'no free space at startup'));
   }
 
   close(): void {
@@ -67,7 +67,7 @@ export class DiskState {
 
   #full(cause: DiskError): LogError {
     if (this.#refusal !== undefined) return this.#refusal;
-    const refusal = new LogError('NO_SPACE', `The disk behind ${this.#folder} is full: ${cause.message}`, {
+    const refusal = new LogError('NO_SPACE', `The disk that holds ${this.#folder} is full: ${cause.message}`, {
       cause,
     });
     this.#refusal = refusal;

@@ -10,7 +10,7 @@ async function leaveFree(world: LogWorld, bytes: number): Promise<void> {
   world.disk.setCapacity(total - free + bytes);
 }
 
-it('after a crash on a full disk a start serves all reads, and appends once there is space', async () => {
+it('after a crash on a full disk, serves all reads and resumes appends once there is space', async () => {
   for (const end of ['kill', 'powerCut'] as const) {
     const world = await LogWorld.start(SETTINGS);
     const log = await world.open();
@@ -26,7 +26,7 @@ it('after a crash on a full disk a start serves all reads, and appends once ther
       await world.settle();
     }
     const acknowledged = log.durableEndOffset;
-    assert(acknowledged > 50, `${acknowledged} are in the write-ahead log, and no segment has room for all`);
+    assert(acknowledged > 50, `expected more WAL data than fits in the segments, got ${acknowledged} batches`);
     await leaveFree(world, 0);
     for (let start = 0; start < 3; start++) {
       await world[end]();
@@ -44,7 +44,7 @@ it('after a crash on a full disk a start serves all reads, and appends once ther
   }
 });
 
-it('the room for the next start is taken little by little, so that producers do not wait for it', async () => {
+it('grows the space reserve in small steps so that producers are not delayed', async () => {
   const world = await LogWorld.start({ reserveBytes: 3000 * KB, walFileBytes: 100 * KB });
   const log = await world.open();
   appendMany(log, 1);

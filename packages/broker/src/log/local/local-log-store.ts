@@ -210,12 +210,12 @@ export class LocalLogStore implements LogStore {
   async open(id: PartitionId, config: LogConfig, observer: LogObserver): Promise<PartitionLog> {
     this.#refuseWhenClosed();
     const key = partitionKey(id);
-    if (this.#open.has(key)) throw new LogError('FAILED', `${partitionFolderName(id)} is open already`);
+    if (this.#open.has(key)) throw new LogError('FAILED', `The log ${partitionFolderName(id)} is already open.`);
     await this.#names.take(id, () => this.#removeNamesakes(id));
     const checkpoint = this.#stored.get(key) ?? emptyCheckpoint(id);
     const log = new LocalPartitionLog(this.#context, this.#nextWalNumber++, checkpoint, config);
     if (log.damage !== undefined) {
-      this.#options.logger?.error?.({ partition: log.state.folder }, log.damage.message);
+      this.#options.logger?.error?.({ event: 'storage.partition_offline', partition: log.state.folder, err: log.damage }, 'partition is offline');
     } else {
       try {
         await replayInto(log.state, observer);
@@ -248,7 +248,7 @@ export class LocalLogStore implements LogStore {
       // the log.
       while (log.tail.taken > log.tail.durable && !this.#disk.failed) await this.#commit.next();
       // The remaining batches will never be committed, so fail their waiters now.
-      log.discard(new LogError('CLOSED', `The log ${log.state.folder} is removed.`));
+      log.discard(new LogError('CLOSED', `The log ${log.state.folder} was removed.`));
       await log.detach();
       log.release();
       await takeFolderAway(this.#options.disk, this.#options.folder, id);
@@ -320,11 +320,11 @@ export class LocalLogStore implements LogStore {
     };
     this.#wal.onSealed = () => this.#checkpointer.committed();
     this.#disk.onFull = (reason) =>
-      this.#options.logger?.warn({ folder: this.#options.folder }, reason.message);
+      this.#options.logger?.warn({ event: 'storage.disk_full', folder: this.#options.folder, err: reason }, 'disk is full, rejecting appends');
     this.#disk.onRoom = () => {
       this.#options.logger?.warn(
-        { folder: this.#options.folder },
-        'There is space on the disk again: appends are taken.',
+        { event: 'storage.disk_space_available', folder: this.#options.folder },
+        'disk space is available again, accepting appends',
       );
       this.#checkpointer.start();
       this.#checkpointer.flush();
@@ -341,7 +341,7 @@ export class LocalLogStore implements LogStore {
     return this.#memory.exhausted
       ? new LogError(
           'NO_SPACE',
-          `${this.#memory.unwrittenBytes} bytes wait to be written to ${this.#options.folder}: the disk cannot keep up`,
+          `${this.#memory.unwrittenBytes} bytes are waiting to be written to ${this.#options.folder}: ` + 'the disk is too slow',
         )
       : undefined;
   }
@@ -386,8 +386,8 @@ export class LocalLogStore implements LogStore {
     for (const log of this.#open.values()) {
       if (this.#closing !== undefined) return;
       await log.lookOver().catch((error: unknown) => {
-        const details = { partition: log.state.folder, err: error };
-        this.#options.logger?.warn(details, 'A partition could not be looked at.');
+        const details = { event: 'storage.partition_check_failed', partition: log.state.folder, err: error };
+        this.#options.logger?.warn(details, 'partition file check failed');
       });
     }
   }
@@ -399,8 +399,7 @@ export class LocalLogStore implements LogStore {
         await log.applyRetention(now);
       } catch (error) {
         this.#options.logger?.warn(
-          { partition: log.state.folder },
-          `Retention failed: ${(error as Error).message}`,
+          { event: 'storage.retention_failed', partition: log.state.folder, err: error }, 'log retention failed',
         );
       }
     });

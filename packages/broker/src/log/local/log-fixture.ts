@@ -69,7 +69,7 @@ export class LogWorld {
         settings: this.#settings,
         cleaner: () => this.cleaner,
         logger: {
-          warn: (_details, message) => this.warnings.push(message),
+          warn: ({ err }, message) => this.warnings.push(err instanceof Error ? `${message}: ${err.message}` : message),
           error: (_details, message) => this.errors.push(message),
         },
         onFatal: (reason) => this.fatal.push(reason),

@@ -15,8 +15,8 @@ import {
   readAll,
 } from './log-fixture.ts';
 
-describe('a start', () => {
-  it('after a power cut has all that was acknowledged, and nothing half', async () => {
+describe('recovery', () => {
+  it('keeps all acknowledged batches and no partial commit after a power failure', async () => {
     for (let seed = 1; seed <= 20; seed++) {
       const world = await LogWorld.start({}, seed);
       const log = await world.open();
@@ -28,13 +28,13 @@ describe('a start', () => {
       const again = await world.open();
       assert(
         [10, 40].includes(again.endOffset),
-        `seed ${seed}: a commit is there wholly or not at all, not up to ${again.endOffset}`,
+        `seed ${seed}: commits must be atomic, but the log ends at ${again.endOffset}`,
       );
       assert.deepEqual(await readAll(world, again), range(0, again.endOffset));
     }
   });
 
-  it('goes on where the last run ended, again and again', async () => {
+  it('continues at the end offset across repeated restarts', async () => {
     const world = await LogWorld.start();
     for (let round = 0; round < 6; round++) {
       const log = await world.open();
@@ -48,7 +48,7 @@ describe('a start', () => {
     assert.deepEqual(await readAll(world, await world.open()), range(0, 150));
   });
 
-  it('after an orderly end looks at no partition, however many there are', async () => {
+  it('reads no partition files after a clean shutdown', async () => {
     const operations: number[] = [];
     for (const partitions of [10, 100]) {
       const world = await LogWorld.start();
@@ -68,7 +68,7 @@ describe('a start', () => {
     assert.equal(operations[0], operations[1]);
   });
 
-  it('after a crash brings many partitions into segments side by side, with few calls for each', async () => {
+  it('flushes many partitions concurrently after a crash, with few disk operations each', async () => {
     const partitions = 100;
     const world = await LogWorld.start();
     for (let i = 0; i < partitions; i++) appendMany(await world.open(i), 1);
@@ -92,11 +92,11 @@ describe('a start', () => {
     await world.openStore();
     const perPartition = world.calls.length / partitions;
     assert(perPartition <= 16, `${perPartition} calls for each partition`);
-    assert(atOnce >= 8 && atOnce <= 32, `${atOnce} at once`);
+    assert(atOnce >= 8 && atOnce <= 32, `concurrency was ${atOnce}`);
     for (let i = 0; i < partitions; i++) assert.deepEqual(await readAll(world, await world.open(i)), [0]);
   });
 
-  it('after a crash with more partitions leaves them in the write-ahead log, until each has been opened and is in segments', async () => {
+  it('carries batches over in the WAL when a crash affects too many partitions', async () => {
     const partitions = 300;
     const world = await LogWorld.start();
     for (let i = 0; i < partitions; i++) appendMany(await world.open(i), 2);
@@ -107,10 +107,10 @@ describe('a start', () => {
       world.disk = world.disk.restart();
       world.calls.length = 0;
       await world.openStore();
-      assert(world.calls.length < 60, `${world.calls.length} calls${again ? ' when it was done again' : ''}`);
+      assert(world.calls.length < 60, `${world.calls.length} calls${again ? ' on the second recovery' : ''}`);
       files.add((await world.names('wal')).length);
     }
-    assert.equal(files.size, 1, 'what an earlier start has written is gone');
+    assert.equal(files.size, 1, 'the previous carry-over file is deleted');
     assert.equal((await world.run(world.store.stored())).length, partitions);
     // Open and write to some partitions. Their checkpoint must not drop the data of the unopened ones.
     for (let i = 0; i < 10; i++) {
@@ -131,7 +131,7 @@ describe('a start', () => {
     assert.equal((await world.names()).filter((name) => name.startsWith('topic-')).length, partitions);
   });
 
-  it('whose power goes while it does so leaves everything for the next', async () => {
+  it('loses nothing if the power fails during recovery', async () => {
     const partitions = 40;
     for (let seed = 1; seed <= 10; seed++) {
       const carries = seed % 2 === 0;
@@ -154,7 +154,7 @@ describe('a start', () => {
     }
   });
 
-  it('has everything when the stop had no time to bring it into segments', async () => {
+  it('loses nothing if shutdown had no time to flush', async () => {
     const world = await LogWorld.start({ closeBudgetMs: 0 });
     for (let i = 0; i < 20; i++) appendMany(await world.open(i), 5);
     await world.settle(20);
@@ -162,7 +162,7 @@ describe('a start', () => {
     for (let i = 0; i < 20; i++) assert.deepEqual(await readAll(world, await world.open(i)), range(0, 5));
   });
 
-  it('hands the observer its newest snapshot and the batches behind it', async () => {
+  it('restores the latest snapshot and replays the batches after it', async () => {
     const world = await LogWorld.start();
     const log = await world.open(0, { ...TEST_CONFIG, segmentBytes: 1000 });
     world.witnesses[0]!.snapshot = Buffer.from('state');
@@ -172,14 +172,14 @@ describe('a start', () => {
     assert.deepEqual(
       told.filter((event) => event.startsWith('snapshot')),
       ['snapshot 5'],
-      'taken when the segment begins, before its first batch',
+      'the snapshot is taken before the first batch of the new segment',
     );
     await world.reopen();
     const again = await world.open();
     assert.deepEqual(
       world.witnesses[0]!.take(),
       ['restore state at 7'],
-      'an orderly end leaves nothing to replay',
+      'a clean shutdown leaves nothing to replay',
     );
     appendMany(again, 3);
     await world.settle();
@@ -189,7 +189,7 @@ describe('a start', () => {
   });
 });
 
-describe('damage to the write-ahead log', () => {
+describe('WAL corruption', () => {
   /** Writes two frames of ten batches. If `idle` is true, the second frame is also confirmed as durable. */
   async function twoFrames(idle: boolean): Promise<LogWorld> {
     const world = await LogWorld.start({ idleMarkMs: 10 });
@@ -208,7 +208,7 @@ describe('damage to the write-ahead log', () => {
     await world.openStore();
   }
 
-  it('at its very end is a torn write, and is cut', async () => {
+  it('at the very end is treated as a torn write and truncated', async () => {
     const world = await twoFrames(false);
     await damageAndRestart(world, 4096 + 1000);
     const log = await world.open();
@@ -222,9 +222,9 @@ describe('damage to the write-ahead log', () => {
   for (const [what, idle, position] of [
     ['in the body of an earlier frame', false, 1000],
     ['in the header of an earlier frame', false, 20],
-    ['in the last frame, once it is known to be durable', true, 4096 + 1000],
+    ['in a last frame that is known to be durable', true, 4096 + 1000],
   ] as const) {
-    it(`${what} is reported, with the place, and nothing is changed`, async () => {
+    it(`${what} is reported with its position, and nothing is changed`, async () => {
       const world = await twoFrames(idle);
       const frame = position < 4096 ? 0 : 4096;
       await assert.rejects(damageAndRestart(world, position), (error) => {
@@ -246,13 +246,13 @@ describe('damage to the write-ahead log', () => {
       await assert.rejects(
         world.openStore(),
         { code: 'CORRUPT' },
-        'it stays so until someone has seen to it',
+        'the error persists until an operator repairs the store',
       );
     });
   }
 });
 
-describe('damage to a segment', () => {
+describe('segment corruption', () => {
   async function storedAndDamaged(path: string, position: number, bytes: Uint8Array): Promise<LogWorld> {
     const world = await LogWorld.start();
     appendMany(await world.open(), 100, { size: KB });
@@ -270,7 +270,7 @@ describe('damage to a segment', () => {
     ['the base offset', 7],
     ['the length', 10],
   ] as const) {
-    it(`${what}: the batch is not served`, async () => {
+    it(`in ${what} prevents the batch from being served`, async () => {
       const world = await storedAndDamaged(
         'topic-0/00000000000000000000.log',
         50 * KB + offsetInBatch,
@@ -280,13 +280,13 @@ describe('damage to a segment', () => {
       await assert.rejects(readAll(world, log, 50), (error) => {
         assert(error instanceof LogError);
         assert.equal(error.code, 'DAMAGED');
-        assert.match(error.message, /topic-0\/00000000000000000000.log is damaged at byte 51200/);
+        assert.match(error.message, /topic-0\/00000000000000000000.log is corrupt at byte 51200/);
         return true;
       });
     });
   }
 
-  it('in the index costs nothing but making it again', async () => {
+  it('in the index causes the index to be rebuilt', async () => {
     const world = await storedAndDamaged(
       'topic-0/00000000000000000000.index',
       8 * 5 + 3,
@@ -296,13 +296,13 @@ describe('damage to a segment', () => {
     for (const offset of [30, 99, 0, 55]) assert.equal((await readAll(world, log, offset))[0], offset);
   });
 
-  it('in the checkpoint stops the start', async () => {
+  it('in the checkpoint fails startup', async () => {
     await assert.rejects(storedAndDamaged('checkpoint', 60, Buffer.from([0x55])), { code: 'CORRUPT' });
   });
 });
 
-describe('a topic created anew under the same name', () => {
-  it('never sees the old data, whenever the power goes', async () => {
+describe('a topic recreated with the same name', () => {
+  it('never sees the old data, regardless of when the power fails', async () => {
     for (let seed = 1; seed <= 15; seed++) {
       const world = await LogWorld.start({ flushBytes: 2 * KB }, seed);
       appendMany(await world.open(), 20, { size: KB });
@@ -321,7 +321,7 @@ describe('a topic created anew under the same name', () => {
     }
   });
 
-  it('starts at 0 when nothing was ever written to the store before', async () => {
+  it('starts at offset 0 if the store was never written', async () => {
     const world = await LogWorld.start();
     await world.open();
     await world.run(world.store.remove({ topic: 'topic', topicId: TOPIC, partition: 0 }));
@@ -333,7 +333,7 @@ describe('a topic created anew under the same name', () => {
     assert.equal((await world.open(0, TEST_CONFIG, OTHER_TOPIC_ID)).endOffset, 3);
   });
 
-  it('makes a namesake go that nobody had removed', async () => {
+  it('removes leftover partitions of the old topic', async () => {
     const world = await LogWorld.start();
     appendMany(await world.open(), 5);
     await world.settle(10);

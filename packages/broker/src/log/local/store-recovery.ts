@@ -205,7 +205,7 @@ class StoreRecovery {
       if (id === undefined) {
         throw new LogError(
           'CORRUPT',
-          `Frame ${header.sequence} of the write-ahead log names partition ${section.number}, which no frame defines.`,
+          `WAL frame ${header.sequence} refers to partition ${section.number}, which no frame defines.`,
         );
       }
       const end =
@@ -241,7 +241,7 @@ class StoreRecovery {
       for (const batch of section.batches) {
         const bytes = new Uint8Array(batch.length);
         if ((await file.read(bytes, position)) < bytes.length || !isBatchOf(bytes, 0, batch)) {
-          return `the batch of offsets ${batch.baseOffset} to ${batch.lastOffset} in ${path} at byte ${position} is not what was written`;
+          return `the batch with offsets ${batch.baseOffset} to ${batch.lastOffset} in ${path} at byte ` + `${position} is corrupt`;
         }
         timestamps.push(batchMaxTimestamp(bytes, 0));
         position += batch.length;
@@ -295,7 +295,7 @@ class StoreRecovery {
           at += entry.length;
           if (entry.lastOffset < log.endOffset) continue;
           if (entry.baseOffset !== log.endOffset) {
-            const what = `${log.state.folder} ends at offset ${log.endOffset}, but frame ${sequence} of the write-ahead log goes on at ${entry.baseOffset}: what lies between is missing.`;
+            const what = `${log.state.folder} ends at offset ${log.endOffset}, but WAL frame ${sequence} continues at ` + `${entry.baseOffset}. The offsets in between are missing.`;
             log.state.takeOut(new LogError('CORRUPT', what));
             resumeAt(log.state, entry.baseOffset);
           }

@@ -14,26 +14,26 @@ function looksOf(names: TopicNames, ids: readonly ReturnType<typeof id>[]): numb
   return looks;
 }
 
-describe('the names of topics', () => {
-  it('are looked at only when another topic had the name: opening a partition costs the same however many there are', () => {
+describe('TopicNameIndex', () => {
+  it('triggers a cleanup only if another topic ID had the name', () => {
     const names = new TopicNames([id('a'), id('a', 1)]);
     assert.equal(looksOf(names, [id('a'), id('a', 1), id('a', 2), id('x', 0, 'new')]), 0);
     assert.equal(looksOf(names, [id('b'), id('b', 1)]), 1);
   });
 
-  it('of two topics at the start are looked at, whichever is opened', () => {
+  it('triggers a cleanup for either ID if two topics share a name at startup', () => {
     for (const topicId of ['a', 'b'])
       assert.equal(looksOf(new TopicNames([id('a'), id('b', 1)]), [id(topicId), id(topicId, 1)]), 1);
   });
 
-  it('are free once every partition is removed', () => {
+  it('frees the name once all partitions are removed', () => {
     const names = new TopicNames([id('a'), id('a', 1)]);
     names.give(id('a'));
     names.give(id('a', 1));
     assert.equal(looksOf(names, [id('b')]), 0);
   });
 
-  it('are looked at again when the others could not be removed', async () => {
+  it('retries a failed cleanup', async () => {
     const names = new TopicNames([id('a')]);
     await assert.rejects(names.take(id('b'), () => Promise.reject(new Error('disk'))));
     assert.equal(looksOf(names, [id('b')]), 1);

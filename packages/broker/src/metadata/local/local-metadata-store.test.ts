@@ -36,7 +36,7 @@ describeMetadataStore('the local metadata store', async () => {
 });
 
 describe('the files of the local metadata store', () => {
-  it('goes on in a new file when the log has outgrown its snapshot, and keeps one file before it', async () => {
+  it('rolls to a new file when the log outgrows its snapshot, and keeps the previous file', async () => {
     const disk = await newDisk();
     const store = await open(disk, { snapshotAfterBytes: 500 });
     for (let i = 0; i < 40; i += 1) {
@@ -50,7 +50,7 @@ describe('the files of the local metadata store', () => {
     assert.deepEqual((await open(disk)).image, image);
   });
 
-  it('reads a snapshot that was written in many pieces', async () => {
+  it('reads a snapshot that was written in many chunks', async () => {
     const disk = await newDisk();
     const store = await open(disk, { snapshotAfterBytes: 500 });
     await Promise.all(Array.from({ length: 2000 }, (_, i) => createTopic(store, `${i}`.padStart(200, 't'))));
@@ -61,7 +61,7 @@ describe('the files of the local metadata store', () => {
 });
 
 describe('the local metadata store on a failing disk', () => {
-  it('answers UNAVAILABLE while the disk is full, and stores the next proposal once there is space', async () => {
+  it('fails with UNAVAILABLE while the disk is full and recovers once there is space', async () => {
     const disk = await newDisk();
     const store = await open(disk);
     await createTopic(store, 'a');
@@ -73,7 +73,7 @@ describe('the local metadata store on a failing disk', () => {
     assert.deepEqual(topicNames(await open(disk)), ['a', 'c']);
   });
 
-  it('is dead after a failed sync and says so once', async () => {
+  it('fails permanently after an fsync error and calls onFatal once', async () => {
     const disk = await newDisk();
     const fatal: Error[] = [];
     const store = await open(disk, { onFatal: (error) => fatal.push(error) });
@@ -85,7 +85,7 @@ describe('the local metadata store on a failing disk', () => {
     assert.equal(fatal.length, 1);
   });
 
-  it('does not trust what it finds after a failed sync: the device may not have it, and later syncs do not write it', async () => {
+  it('rewrites the last frame on recovery after an fsync error, because it may not be on the device', async () => {
     for (let seed = 0; seed < 20; seed += 1) {
       let disk = await newDisk(seed);
       const before = await open(disk);
@@ -102,7 +102,7 @@ describe('the local metadata store on a failing disk', () => {
     }
   });
 
-  it('is dead when the sync finds the disk full: what the system then keeps is unknown', async () => {
+  it('fails permanently if fsync reports a full disk', async () => {
     const disk = await newDisk();
     const store = await open(disk);
     disk.faults.fail({ operation: 'sync', code: 'NO_SPACE' });
@@ -110,7 +110,7 @@ describe('the local metadata store on a failing disk', () => {
     await assert.rejects(createTopic(store, 'b'), isUnavailable);
   });
 
-  it('goes on with the old file when there is no space for a snapshot', async () => {
+  it('keeps using the old file if there is no space for a snapshot', async () => {
     const disk = await newDisk();
     const store = await open(disk, { snapshotAfterBytes: 500 });
     disk.faults.fail({ operation: 'open', code: 'NO_SPACE' });
@@ -123,7 +123,7 @@ describe('the local metadata store on a failing disk', () => {
 });
 
 describe('recovery of the local metadata store', () => {
-  it('never loses what was answered, at whatever moment the power goes', async () => {
+  it('never loses an acknowledged change, whenever the power fails', async () => {
     for (let seed = 0; seed < 300; seed += 1) {
       const disk = await newDisk(seed);
       const random = new SeededRandom(seed);
@@ -159,7 +159,7 @@ describe('recovery of the local metadata store', () => {
     }
   });
 
-  it('reports every flipped bit of what was durable, names file and position, and changes nothing', async () => {
+  it('reports any flipped bit in durable data with file and position, and changes nothing', async () => {
     const disk = await newDisk();
     const store = await open(disk);
     await createTopic(store, 'a');
@@ -188,7 +188,7 @@ describe('recovery of the local metadata store', () => {
     assert.deepEqual(topicNames(await open(disk)), ['a', 'b']);
   });
 
-  it('cuts a frame that was not finished, whatever was in it', async () => {
+  it('truncates a torn frame of any length', async () => {
     const disk = await newDisk();
     const store = await open(disk);
     await createTopic(store, 'a');
@@ -212,7 +212,7 @@ describe('recovery of the local metadata store', () => {
     }
   });
 
-  it('refuses a format of a later version', async () => {
+  it('rejects a newer format version', async () => {
     const disk = await newDisk();
     await (await open(disk)).close();
     const file = await disk.open(await onlyFile(disk), { mode: 'write' });

@@ -85,8 +85,8 @@ export async function openLocalMetadataStore(options: LocalMetadataStoreOptions)
     const recovered = await recoverMetadataFile(file);
     if (recovered.torn > 0) {
       logger?.info(
-        { file: file.path, position: recovered.end, bytes: recovered.torn },
-        'Cut what was behind the durable end of the metadata log.',
+        { event: 'metadata.log_truncated', file: file.path, position: recovered.end, bytes: recovered.torn },
+        'truncated an incomplete write at the end of the metadata log',
       );
       await file.truncate(recovered.end);
     }
@@ -257,8 +257,8 @@ class LocalMetadataStore implements MetadataStore {
     } catch (error) {
       if (!renaming && error instanceof DiskError && error.code === 'NO_SPACE') {
         logger?.warn(
-          { err: error, folder },
-          'No space for a snapshot of the metadata; it will be tried again.',
+          { event: 'metadata.snapshot_failed', err: error, folder },
+          'no disk space for a metadata snapshot, will retry',
         );
         this.#snapshotAt = this.#end + this.#snapshotAfterBytes;
         return;
@@ -275,8 +275,8 @@ class LocalMetadataStore implements MetadataStore {
       }
     } catch (error) {
       logger?.warn(
-        { err: error, folder },
-        'Old metadata files could not be removed; it will be tried again.',
+        { event: 'metadata.cleanup_failed', err: error, folder },
+        'deleting old metadata files failed, will retry',
       );
     }
   }
@@ -293,7 +293,7 @@ class LocalMetadataStore implements MetadataStore {
     if (error instanceof DiskError && error.code === 'NO_SPACE') {
       return new MetadataError(
         'UNAVAILABLE',
-        `The disk is full: ${error.message}. Free some space and try again.`,
+        `The disk is full: ${error.message}. Free some space and retry.`,
         {
           cause: error,
         },
@@ -306,7 +306,7 @@ class LocalMetadataStore implements MetadataStore {
     const reason = cause instanceof Error ? cause.message : String(cause);
     this.#dead ??= new MetadataError(
       'UNAVAILABLE',
-      `The metadata log cannot be written any more (${reason}). Restart the broker: it recovers what is durable.`,
+      `The metadata log can no longer be written (${reason}). Restart the broker to recover the durable state.`,
       { cause },
     );
     if (!this.#fatalTold) {

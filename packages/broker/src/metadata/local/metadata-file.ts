@@ -76,7 +76,7 @@ export async function recoverMetadataFile(file: DiskFile): Promise<RecoveredFile
   const corrupt: Corrupt = (position, problem, cause) =>
     new MetadataError(
       'CORRUPT',
-      `The metadata log ${file.path} is corrupt at byte ${position}: ${problem}. Nothing was changed; restore the file from a copy, and keep this one for analysis.`,
+      `The metadata log ${file.path} is corrupt at byte ${position}: ${problem}. Nothing was ` + 'changed. Restore the file from a backup, and keep this one for analysis.',
       { cause },
     );
   const { draft, snapshotEnd } = readFirst(bytes, corrupt);
@@ -103,7 +103,7 @@ function readFirst(
   const first = decodeFrame(bytes, FILE_HEADER_BYTES);
   if ('problem' in first) throw corrupt(FILE_HEADER_BYTES, first.problem);
   if (first.kind !== 'snapshot' || first.sequence !== header.sequence) {
-    throw corrupt(FILE_HEADER_BYTES, `it should begin with the snapshot of version ${header.sequence}`);
+    throw corrupt(FILE_HEADER_BYTES, `expected the snapshot of version ${header.sequence}`);
   }
   const draft = new ImageDraft(
     attempt(
@@ -112,7 +112,7 @@ function readFirst(
     ),
   );
   if (draft.version !== header.sequence) {
-    throw corrupt(FILE_HEADER_BYTES, `the snapshot is of version ${draft.version}, not ${header.sequence}`);
+    throw corrupt(FILE_HEADER_BYTES, `the snapshot has version ${draft.version}, not ${header.sequence}`);
   }
   return { draft, snapshotEnd: first.end };
 }
@@ -137,17 +137,17 @@ function readChanges(
       if (later === undefined) break;
       throw corrupt(
         position,
-        `${frame.problem}, but a later frame stands at byte ${later.position}, so what was here had been durable`,
+        `${frame.problem}, but a valid frame follows at byte ${later.position}, so this data was once durable`,
       );
     }
     if (frame.kind === 'mark') {
       if (frame.sequence === draft.version) return { end: position, lastFrame, markEnd: frame.end };
       throw corrupt(
         position,
-        `the log ends at version ${draft.version}, but version ${frame.sequence} had been durable`,
+        `the log ends at version ${draft.version}, but version ${frame.sequence} was once durable`,
       );
     }
-    if (frame.kind === 'snapshot') throw corrupt(position, 'a second snapshot');
+    if (frame.kind === 'snapshot') throw corrupt(position, 'unexpected second snapshot');
     attempt(
       () => applyFrame(draft, frame.payload),
       (error) => corrupt(position, `the changes cannot be applied (${error.message})`, error),
@@ -155,7 +155,7 @@ function readChanges(
     if (draft.version !== frame.sequence) {
       throw corrupt(
         position,
-        `the changes lead to version ${draft.version}, the frame says ${frame.sequence}`,
+        `the changes lead to version ${draft.version}, but the frame header has ${frame.sequence}`,
       );
     }
     lastFrame = position;

@@ -70,7 +70,7 @@ export function decodeFileHeader(
   const version = bytes.readUInt32BE(8);
   if (version !== FORMAT_VERSION) {
     return {
-      problem: `it is of format version ${version}, and this program reads version ${FORMAT_VERSION}: use the version that wrote it`,
+      problem: `the file has format version ${version}, but this release reads version ${FORMAT_VERSION}; use ` + 'the release that wrote it',
     };
   }
   return { sequence: Number(bytes.readBigUInt64BE(16)) };
@@ -103,22 +103,22 @@ export function encodeFrameHeader(
 /** Returns the frame at position `at`, or the reason why it is invalid. */
 export function decodeFrame(bytes: Buffer, at: number): Frame | { readonly problem: string } {
   if (bytes.length - at < FRAME_HEADER_BYTES) {
-    return { problem: `only ${bytes.length - at} bytes are left of a frame's header` };
+    return { problem: `the frame header is truncated to ${bytes.length - at} bytes` };
   }
   if (!bytes.subarray(at, at + FRAME_MAGIC.length).equals(FRAME_MAGIC)) {
-    return { problem: 'no frame begins there' };
+    return { problem: 'the frame magic is missing' };
   }
   const payloadAt = at + FRAME_HEADER_BYTES;
   const end = payloadAt + bytes.readUInt32BE(at + 8);
   if (end > bytes.length) {
-    return { problem: `the frame would end at ${end}, behind the end of the file (${bytes.length})` };
+    return { problem: `the frame would end at ${end}, past the end of the file (${bytes.length})` };
   }
   if (crc32c(bytes.subarray(at + 8, end)) !== bytes.readUInt32BE(at + 4)) {
     return { problem: 'the checksum of the frame does not match' };
   }
   const kind = KINDS[bytes.readUInt8(at + 12) - 1];
   if (kind === undefined) {
-    return { problem: `the frame is of an unknown kind (${bytes.readUInt8(at + 12)})` };
+    return { problem: `the frame has an unknown kind (${bytes.readUInt8(at + 12)})` };
   }
   return {
     kind,

@@ -153,8 +153,8 @@ export class ClusterMember implements Cluster {
     } catch (error) {
       if (!(error instanceof MetadataError)) throw error;
       this.#options.logger.warn(
-        { err: error },
-        'the cluster could not be told that this process stops; it will notice',
+        { event: 'cluster.leave_failed', err: error },
+        'leaving the cluster failed, the lease will expire instead',
       );
     }
   }
@@ -252,8 +252,8 @@ export class ClusterMember implements Cluster {
       if (!(await this.#end(other, true))) continue;
       const { host, brokerIds } = other;
       this.#options.logger.warn(
-        { host, brokerIds },
-        'a process of the cluster is gone: others lead what it led',
+        { event: 'cluster.lease_expired', host, brokerIds },
+        'broker lease expired, partition leadership reassigned',
       );
     }
   }
@@ -262,7 +262,7 @@ export class ClusterMember implements Cluster {
     if (!this.#isOut) {
       this.#isOut = true;
       this.#options.logger.warn(
-        'the cluster went on without this process, which was not heard of: it joins anew',
+        { event: 'cluster.rejoining' }, 'own lease expired, rejoining the cluster',
       );
     }
     if (this.#brokers.length === 0) await this.#register(false);
@@ -371,7 +371,7 @@ export class ClusterMember implements Cluster {
    * onlyIfExpired end it only if its lease has expired
    */
   async #end(session: Pick<OtherSession, 'id' | 'brokerIds'>, ifOver: boolean): Promise<boolean> {
-    const stays = new Error('the session is renewed, or gone');
+    const stays = new Error('the session was renewed or no longer exists');
     try {
       await this.metadata.propose(
         (image) => this.#withBrokers(image, session.brokerIds, []),

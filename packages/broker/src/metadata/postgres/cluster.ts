@@ -117,7 +117,7 @@ export class ClusterError extends Error {
 export function lostHistory(database: string, what: string): ClusterError {
   return new ClusterError(
     'LOST',
-    `PostgreSQL ${database} has lost what it had acknowledged: ${what} is not in it. Either a standby took over that did not have everything, or an old backup was restored; acknowledged records are probably missing, too. Stop all brokers and make the server that has everything the primary again. If there is none, run "moldau cluster takeover" to see the loss and accept it.`,
+    `PostgreSQL ${database} has lost committed data: ${what} is not in it. Either a lagging ` + 'standby was promoted or an old backup was restored. Acknowledged records are probably missing ' + 'too. Stop all brokers and make the up-to-date server the primary again. If there is none, run ' + '"moldau cluster takeover" to review and accept the loss.',
   );
 }
 
@@ -130,13 +130,13 @@ export function inUse({
 }): ClusterError {
   return new ClusterError(
     'IN_USE',
-    `The broker ids ${brokerIds.join(', ')} belong to a process that is running on ${host}. Stop that one, or give this one another node.id or a data folder that is no copy.`,
+    `The broker ids ${brokerIds.join(', ')} belong to a process that is running on ${host}. Stop ` + 'that process, or give this one another node.id or a data directory that is not a copy.',
   );
 }
 
 export function outdated(): ClusterError {
   return new ClusterError(
     'OUTDATED',
-    "The cluster was upgraded while this process was away, and its tables are not those that it knows. Start the version of Moldau that the cluster's other processes have.",
+    'The cluster was upgraded to a newer schema while this process was disconnected. Start the ' + 'version of Moldau that the cluster\'s other processes run.',
   );
 }

@@ -71,13 +71,13 @@ function strike(members: readonly Member[], self: Member, random: SeededRandom):
 /** Returns undefined if the outcome is unknown, because only a snapshot of the later history remains. */
 function told<Answer>(propose: () => Promise<Answer>): Promise<Answer | undefined> {
   return propose().catch((error: unknown) => {
-    if (error instanceof MetadataError && error.message.includes('nobody can say')) return undefined;
+    if (error instanceof MetadataError && error.message.includes('outcome is unknown')) return undefined;
     throw error;
   });
 }
 
 it(
-  `one history, whatever happens to the connections (METADATA_SEED=${SEED})`,
+  `all processes agree on one history under connection faults (METADATA_SEED=${SEED})`,
   { skip: real.missing },
   async () => {
     const random = new SeededRandom(SEED);

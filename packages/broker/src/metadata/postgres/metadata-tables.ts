@@ -133,7 +133,7 @@ export async function follow(queries: Queries, from: number): Promise<Followed> 
     { endVersion: number; endId: string } & Sizes & (StoredChanges | { version: null })
   >(FOLLOW, [from]);
   const [first] = rows;
-  if (first === undefined) throw new Error('the table of the metadata has no row');
+  if (first === undefined) throw new Error('the metadata table is empty');
   return {
     end: { version: first.endVersion, id: first.endId },
     sizes: first,

@@ -111,8 +111,8 @@ function imageWith(
   });
 }
 
-describe('the processes of a cluster', { skip: real.missing }, () => {
-  it('get ids for their brokers, and keep them with their data folders', async () => {
+describe('cluster processes', { skip: real.missing }, () => {
+  it('get broker ids that stay with their data directories', async () => {
     const database = await databaseOf(newSchema());
     const [a, b] = await Promise.all([open(database, 'a'), open(database, 'b', { brokers: 2 })]);
     const ids = [a, b].map(({ brokerIds }) => brokerIds);
@@ -126,7 +126,7 @@ describe('the processes of a cluster', { skip: real.missing }, () => {
     assert.deepEqual((await open(database, 'a')).brokerIds, ids[0]);
   });
 
-  it('take over from one that stops at once, and from one that dies when its lease has ended', async () => {
+  it('fail over immediately on a clean shutdown, and after lease expiry on a crash', async () => {
     const database = await databaseOf(newSchema());
     const leaseMs = SHORT;
     const a = await start(database, 'a1', { leaseMs });
@@ -144,7 +144,7 @@ describe('the processes of a cluster', { skip: real.missing }, () => {
     assert.ok(leaders(one).every(([leader]) => leader === 0));
   });
 
-  it('begin again where the process before them stopped, in new epochs, without waiting for its lease', async () => {
+  it('resume leadership with new epochs after a restart, without waiting for the old lease', async () => {
     const database = await databaseOf(newSchema());
     const before = await start(database, 'a2');
     await createTopic(before.metadata, 0);
@@ -153,7 +153,7 @@ describe('the processes of a cluster', { skip: real.missing }, () => {
     assert.deepEqual(leaders(again.metadata.image), [[0, 1]]);
   });
 
-  it('lead nothing that others can before they answer, and then their share', async () => {
+  it('get no leadership until they are ready, and are then rebalanced', async () => {
     const database = await databaseOf(newSchema());
     const first = await start(database, 'a8');
     await createTopic(first.metadata, 0, 0, 0, 0);
@@ -173,16 +173,16 @@ describe('the processes of a cluster', { skip: real.missing }, () => {
     ]);
   });
 
-  it('do not share a broker id: who comes second is told who has it', async () => {
+  it('reject a broker id that is in use and name the host that has it', async () => {
     const database = await databaseOf(newSchema());
     await start(database, 'a3', { leaseMs: SHORT, brokerIds: 7 });
     await assert.rejects(open(database, 'b3', { leaseMs: SHORT, brokers: 2, brokerIds: 6 }), {
       code: 'IN_USE',
-      message: /^The broker ids 7 belong to a process that is running on .+\. Stop that one/,
+      message: /^The broker ids 7 belong to a process that is running on .+\. Stop that process/,
     });
   });
 
-  it('are not sent away by who starts on a copy of their data folder', async () => {
+  it('are not evicted by a process that starts on a copy of their data directory', async () => {
     const database = await databaseOf(newSchema());
     const original = await start(database, 'a9', { leaseMs: SHORT });
     const identity = await readWhole(disk, '/a9/metadata/cluster.json');
@@ -190,13 +190,13 @@ describe('the processes of a cluster', { skip: real.missing }, () => {
     await replaceWhole(disk, '/copy/metadata/cluster.json', identity!);
     await assert.rejects(open(database, 'copy', { leaseMs: SHORT }), {
       code: 'IN_USE',
-      message: /a data folder that is no copy/,
+      message: /a data directory that is not a copy/,
     });
     const { id, secret, secretOf } = original.members;
     assert.equal(await secretOf(id), secret);
   });
 
-  it('find out that the others went on without them, and join anew', async () => {
+  it('detect that they were evicted and rejoin', async () => {
     const schema = newSchema();
     const leaseMs = SHORT;
     const proxy = await TcpProxy.to(real.host, real.port);
@@ -211,7 +211,7 @@ describe('the processes of a cluster', { skip: real.missing }, () => {
     const cut = silence();
     proxy.shut();
     assert.equal(await cut, true);
-    assert.equal(await b.members.secretOf(a.members.id), undefined, 'others do not get in meanwhile');
+    assert.equal(await b.members.secretOf(a.members.id), undefined, 'peers cannot authenticate during the outage');
     const without = await imageWith(a.metadata, ({ brokers }) => !brokers.has(1));
     const heard = new Promise<MetadataImage>((resolve) => {
       b.onSilence(() => resolve(b.metadata.image));
@@ -226,7 +226,7 @@ describe('the processes of a cluster', { skip: real.missing }, () => {
     await imageWith(b.metadata, (later) => leaders(later).some(([leader]) => leader === 1));
   });
 
-  it('join and leave once, also when the answer to that is lost', async () => {
+  it('join and leave exactly once even if the commit response is lost', async () => {
     const schema = newSchema();
     const proxy = await TcpProxy.to(real.host, real.port);
     opened.push(proxy);
@@ -248,7 +248,7 @@ describe('the processes of a cluster', { skip: real.missing }, () => {
     assert.equal((await imageWith(a.metadata, ({ brokers }) => !brokers.has(1))).runs, runs + 2);
   });
 
-  it('keep their place while all connections to PostgreSQL are busy', async () => {
+  it('keep their lease while all pooled connections are busy', async () => {
     const schema = newSchema();
     const observer = await databaseOf(schema);
     const narrow = await openPostgres({ url: real.url, clock, schema, connections: 1 });
@@ -267,7 +267,7 @@ describe('the processes of a cluster', { skip: real.missing }, () => {
     assert.equal(a.metadata.image.runs, runs);
   });
 
-  it('send nobody away because PostgreSQL was gone for longer than a lease', async () => {
+  it('evict no process after a PostgreSQL outage longer than a lease', async () => {
     const schema = newSchema();
     const proxy = await TcpProxy.to(real.host, real.port);
     opened.push(proxy);
@@ -299,8 +299,8 @@ describe('the processes of a cluster', { skip: real.missing }, () => {
   });
 });
 
-describe('a process does not take part', { skip: real.missing }, () => {
-  it('when its data folder belongs to another cluster', async () => {
+describe('a process cannot join', { skip: real.missing }, () => {
+  it('when its data directory belongs to another cluster', async () => {
     await open(await databaseOf(newSchema()), 'x');
     await assert.rejects(open(await databaseOf(newSchema()), 'x'), {
       code: 'FOREIGN',
@@ -308,7 +308,7 @@ describe('a process does not take part', { skip: real.missing }, () => {
     });
   });
 
-  it('when the cluster was upgraded while it was away', async () => {
+  it('when the cluster schema is newer than it supports', async () => {
     const database = await databaseOf(newSchema());
     const cluster = await open(database, 'v');
     const { id, secret, secretOf } = cluster.members;
@@ -319,14 +319,14 @@ describe('a process does not take part', { skip: real.missing }, () => {
     await assert.rejects(open(database, 'v'), { code: 'OUTDATED' });
   });
 
-  it('when PostgreSQL may lose what it acknowledges', async () => {
+  it('when PostgreSQL runs with fsync off', async () => {
     const database = await databaseOf(newSchema());
     const careless = { query: async () => [{ fsync: 'off' }] };
     const unsafe = Object.assign(Object.create(database) as Database, careless);
     await assert.rejects(open(unsafe, 'y'), { code: 'UNSAFE', message: /fsync off/ });
   });
 
-  it('when PostgreSQL has less than the process has seen', async () => {
+  it('when PostgreSQL has lost metadata that the process has seen', async () => {
     const schema = newSchema();
     const database = await databaseOf(schema);
     const first = await start(database, 'z');

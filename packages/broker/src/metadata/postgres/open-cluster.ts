@@ -70,7 +70,7 @@ function foreign(
   const there = found === '' ? 'no cluster yet' : `the cluster ${found}`;
   return new ClusterError(
     'FOREIGN',
-    `The data folder of ${file.path} belongs to the cluster ${cluster}, and PostgreSQL ${name} has ${there}. Give each cluster a data folder of its own.`,
+    `The data directory of ${file.path} belongs to the cluster ${cluster}, but PostgreSQL ${name} ` + `has ${there}. Use a separate data directory for each cluster.`,
   );
 }
 
@@ -105,7 +105,7 @@ function remembering(
       written = seen;
       writtenAt = now;
     } catch (error) {
-      logger.warn({ err: error, file: file.path }, 'the state of the cluster could not be written down');
+      logger.warn({ event: 'cluster.identity_write_failed', err: error, file: file.path }, 'saving the cluster identity file failed');
     } finally {
       writing = false;
     }

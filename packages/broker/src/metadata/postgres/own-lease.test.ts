@@ -14,14 +14,14 @@ function granted(): { clock: SimulatedClock; lease: OwnLease; told: boolean[] } 
   return { clock, lease, told };
 }
 
-test('a lease is over when its time is, before any timer has run', () => {
+test('a lease expires by the clock, even before its timer fires', () => {
   const { clock, lease, told } = granted();
   assert.equal(lease.isHeld, true);
   lease.runsFrom(clock.monotonic() - LEASE_MS);
   assert.deepEqual([lease.isHeld, told], [false, []]);
 });
 
-test('a lease that was over is held again once it is renewed and the news have come', () => {
+test('a lapsed lease is held again only after renewal and metadata catch-up', () => {
   const { clock, lease, told } = granted();
   clock.advance(LEASE_MS);
   lease.runsFrom(clock.monotonic());
@@ -30,7 +30,7 @@ test('a lease that was over is held again once it is renewed and the news have c
   assert.deepEqual([lease.isHeld, told], [true, [true, false]]);
 });
 
-test('news that took longer than a lease do not end the silence', () => {
+test('a catch-up that takes longer than the lease does not restore it', () => {
   const { clock, lease, told } = granted();
   clock.advance(LEASE_MS);
   lease.runsFrom(clock.monotonic());

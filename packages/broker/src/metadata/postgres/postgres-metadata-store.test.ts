@@ -89,8 +89,8 @@ const deaf = (database: Database): Database => ({
 const proposed = (store: MetadataStore, ...changes: MetadataChange[]): Promise<void> =>
   store.propose(() => ({ changes, answer: undefined }));
 
-describe('the metadata of several processes', { skip: real.missing }, () => {
-  it('are one chain of changes, each decided on all before it, and everyone sees them in order', async () => {
+describe('metadata shared by several processes', { skip: real.missing }, () => {
+  it('forms one chain of changes that every process sees in order', async () => {
     const { schema, database } = await newDatabase();
     const stores = [await open(database)];
     for (let i = 0; i < 3; i++) {
@@ -125,7 +125,7 @@ describe('the metadata of several processes', { skip: real.missing }, () => {
     }
   });
 
-  it('raise the fences of partitions with every change of their leaders', async () => {
+  it('raises a partition row\'s epoch with every leader change', async () => {
     const { database } = await newDatabase();
     const store = await open(database);
     const led = (leader: number, leaderEpoch: number): PartitionImage => ({
@@ -165,7 +165,7 @@ describe('the metadata of several processes', { skip: real.missing }, () => {
     );
   });
 
-  it('go on from a snapshot for who fell behind, and tell him what is different', async () => {
+  it('lets a lagging process catch up from a snapshot and reports the changed topics', async () => {
     const { database } = await newDatabase();
     const behind = await open(deaf(database));
     const writer = await open(database, { snapshotAfterBytes: 500 });
@@ -189,7 +189,7 @@ describe('the metadata of several processes', { skip: real.missing }, () => {
   });
 });
 
-describe('the metadata behind a bad connection', { skip: real.missing }, () => {
+describe('metadata over a faulty connection', { skip: real.missing }, () => {
   let proxy: TcpProxy;
   const throughProxy = async (
     schema: string,
@@ -203,7 +203,7 @@ describe('the metadata behind a bad connection', { skip: real.missing }, () => {
     return open(database, options);
   };
 
-  it('are changed once, also when the answer to the change is lost', async () => {
+  it('is changed exactly once even if the response is lost', async () => {
     const { schema, database } = await newDatabase();
     const store = await throughProxy(schema);
     const other = await open(database);
@@ -223,7 +223,7 @@ describe('the metadata behind a bad connection', { skip: real.missing }, () => {
     assert.equal(store.image.topics.size, 15);
   });
 
-  it('are changed by others although somebody has stopped in the middle of a change', async () => {
+  it('can be changed while another process is paused in the middle of a change', async () => {
     const { schema, database } = await newDatabase();
     const store = await open(database);
     const paused = await openPostgres({ url: real.url, clock, schema });
@@ -242,7 +242,7 @@ describe('the metadata behind a bad connection', { skip: real.missing }, () => {
     assert.equal(await createTopicOnce(store, 'a'), 'exists');
   });
 
-  it('stay readable, refuse changes after a while, and go on by themselves', async () => {
+  it('stays readable, rejects changes after a timeout, and recovers automatically', async () => {
     const { schema, database } = await newDatabase();
     const store = await throughProxy(schema, { patienceMs: 300 });
     await createTopic(store, 'a');
@@ -256,10 +256,10 @@ describe('the metadata behind a bad connection', { skip: real.missing }, () => {
     assert.equal(await createTopicOnce(store, 'c'), 'exists');
   });
 
-  it('end the process when PostgreSQL has lost some, or holds what is not understood', async () => {
+  it('is fatal if PostgreSQL has lost changes or holds an unknown change', async () => {
     const change = (text: string): { name: string; text: string } => ({ name: '', text });
     for (const [sql, message] of [
-      ['update metadata set version = 1', /has lost what it had acknowledged: version 3/],
+      ['update metadata set version = 1', /has lost committed data: version 3/],
       [
         `update metadata set change_id = 'x'; update changes set change_id = 'x' where version = 3`,
         /has lost/,

@@ -109,7 +109,7 @@ export async function openPostgresMetadataStore(
     await tables.writeSnapshot(database, tables.BEGINNING, snapshotText(emptyImage(), options));
     snapshot = await tables.readSnapshot(database);
   }
-  assert(snapshot !== undefined, 'the snapshot of the metadata is gone');
+  assert(snapshot !== undefined, 'the metadata snapshot is missing');
   const store = new PostgresMetadataStore(options, snapshot, snapshotImage(snapshot.image, options));
   await store.begin();
   const configs = options.cipher === undefined ? [] : undecryptedConfigs(store.image);
@@ -281,7 +281,7 @@ export class PostgresMetadataStore implements MetadataStore {
       // condition.
       await this.#follow();
       if (sending.state === 'arrived') await tables.confirm(database);
-      else if (sending.state === 'missed') throw unavailable('nobody can say any more whether it was made');
+      else if (sending.state === 'missed') throw unavailable('its outcome is unknown');
       else if (result !== undefined) throw result.refusal;
       return sending.state === 'arrived';
     });
@@ -395,14 +395,14 @@ export class PostgresMetadataStore implements MetadataStore {
       await tables.writeSnapshot(database, this.#link, text);
       this.#sizes = { changeSize: 0, snapshotSize: text.length };
     } catch (error) {
-      logger.warn({ err: error }, 'a snapshot of the metadata could not be stored; it will be tried again');
+      logger.warn({ event: 'metadata.snapshot_failed', err: error }, 'storing a metadata snapshot failed, will retry');
     }
   }
 
   #die(cause: unknown): MetadataError {
     if (this.#dead !== undefined) return this.#dead;
     const reason = cause instanceof Error ? cause.message : String(cause);
-    this.#dead = new MetadataError('UNAVAILABLE', `The metadata cannot be followed any more: ${reason}`, {
+    this.#dead = new MetadataError('UNAVAILABLE', `This process can no longer follow the metadata: ${reason}`, {
       cause,
     });
     this.#options.onFatal(this.#dead);
@@ -417,7 +417,7 @@ function appendIf(
   append: (queries: Queries) => Promise<Sizes | undefined>,
 ): Promise<Sizes | undefined> {
   if (condition === undefined) return append(database);
-  const overtaken = new Error('others came first');
+  const overtaken = new Error('another append was committed first');
   const both = database.transaction(async (queries) => {
     await condition(queries);
     const sizes = await append(queries);
@@ -432,7 +432,7 @@ function appendIf(
 
 function unavailable(cause: unknown): MetadataError {
   const reason = cause instanceof Error ? cause.message : String(cause);
-  return new MetadataError('UNAVAILABLE', `The change of the metadata could not be stored: ${reason}`, {
+  return new MetadataError('UNAVAILABLE', `The metadata change could not be stored: ${reason}`, {
     cause,
   });
 }

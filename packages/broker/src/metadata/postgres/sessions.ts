@@ -166,7 +166,7 @@ export async function renewSession(
 ): Promise<Renewed> {
   const values = [id, leaseMs, seen, unopened.length, unopened.slice(0, NAMED_UNOPENED)];
   const [row] = await queries.query<Renewed>({ ...RENEW, limitMs }, values);
-  if (row === undefined) throw new Error('the table of the metadata has no row');
+  if (row === undefined) throw new Error('the metadata table is empty');
   return row;
 }
 

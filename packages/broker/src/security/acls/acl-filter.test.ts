@@ -33,7 +33,7 @@ test('every field narrows a filter', () => {
   assert.equal(matches({ resourceName: 'payments' }), false);
 });
 
-test('MATCH finds what names the resource; ANY what is written like it; a kind finds its own', () => {
+test('MATCH finds ACLs that apply, ANY finds the exact name, and LITERAL and PREFIXED find their own type', () => {
   const { MATCH, ANY, LITERAL, PREFIXED } = PatternType;
   const ord = { resourceName: 'ord', patternType: PREFIXED };
   assert.equal(matches({ resourceName: 'orders', patternType: MATCH }, ord), true);
@@ -45,7 +45,7 @@ test('MATCH finds what names the resource; ANY what is written like it; a kind f
   assert.equal(matches({ resourceName: 'ord', patternType: PREFIXED }, ord), true);
 });
 
-test('a filter with a code that nobody knows is refused', () => {
+test('rejects a filter with an unknown code', () => {
   assert.equal(aclFilterProblem(ANYTHING), undefined);
   assert.equal(aclFilterProblem({ ...ANYTHING, patternType: 9 }), 'Unknown patternFilter.');
   assert.equal(aclFilterProblem({ ...ANYTHING, operation: 0 }), 'Unknown entryFilter.');

@@ -16,7 +16,7 @@ import { aclOf } from '../../testing/acls.ts';
 const ACL = aclOf();
 const FILTER = { ...ACL, patternType: PatternType.ANY, operation: AclOperation.ANY };
 
-test('rules are made once, kept in snapshots, and deleted by filter', () => {
+test('ACLs are deduplicated, stored in snapshots and deleted by filter', () => {
   const created = createAcls(emptyImage(), [ACL, ACL, { ...ACL, operation: AclOperation.WRITE }]);
   assert.deepEqual(
     created.answer.map(({ errorCode }) => errorCode),
@@ -35,7 +35,7 @@ test('rules are made once, kept in snapshots, and deleted by filter', () => {
   assert.equal(applyChanges(restored, changes).acls.size, 0);
 });
 
-test('what is no rule is refused in Kafka words, and nothing else with it', () => {
+test('an invalid ACL gets the Kafka error message and does not affect the others', () => {
   const wrong: readonly [Partial<AclBinding>, RegExp][] = [
     [{ resourceType: ResourceType.CLUSTER }, /only valid name for the CLUSTER resource is kafka-cluster/],
     [{ resourceName: '' }, /Invalid empty resource name/],

@@ -45,7 +45,7 @@ export function createAcls(image: MetadataImage, bindings: readonly AclBinding[]
     if (image.acls.size + added.size >= MAX_ACLS)
       return refusal(
         ErrorCode.POLICY_VIOLATION,
-        `There are ${MAX_ACLS} access rules already, which is as many as there may be.`,
+        `Cannot create the ACL: the cluster has reached its limit of ${MAX_ACLS} ACLs.`,
       );
     added.set(key, acl);
     return SUCCESS;
@@ -80,7 +80,7 @@ export function deleteAcls(image: MetadataImage, filters: readonly AclFilter[]):
 
 const TOO_MANY_FILTERS = refusal(
   ErrorCode.POLICY_VIOLATION,
-  'The filters of the request mean too many access rules together: use fewer at a time.',
+  'The filters in this request must be compared with too many ACLs. Send fewer filters at a time.',
 );
 
 function changesOf(added: readonly AclBinding[], removed: readonly AclBinding[]): readonly MetadataChange[] {
@@ -105,7 +105,7 @@ function bindingProblem(acl: AclBinding): string | undefined {
   if (host === '') return 'Invalid empty host';
   const longest = Math.max(resourceName.length, principal.length, host.length);
   if (longest > MAX_TEXT_LENGTH)
-    return `A name of ${longest} characters is too long; ${MAX_TEXT_LENGTH} may be.`;
+    return `A name of ${longest} characters is too long; the limit is ${MAX_TEXT_LENGTH}.`;
   return undefined;
 }
 

@@ -25,7 +25,7 @@ function authorizer(acls: readonly AclBinding[], init: Partial<AuthorizerRules> 
   });
 }
 
-test('without a rule for the resource the setting decides; with one for somebody else nothing is open any more', () => {
+test('allow.everyone.if.no.acl.found applies only to resources without any ACL', () => {
   assert.equal(authorizer([]).mayDo(ALICE, READ, TOPIC, 'orders'), false);
   const open = { allowEveryoneIfNoAclFound: true };
   assert.equal(authorizer([], open).mayDo(ALICE, READ, TOPIC, 'orders'), true);
@@ -34,7 +34,7 @@ test('without a rule for the resource the setting decides; with one for somebody
   assert.equal(authorizer(forBob, open).mayDo(ALICE, READ, TOPIC, 'payments'), true);
 });
 
-test('a super user may do everything, a denial notwithstanding', () => {
+test('a super user is allowed despite a DENY', () => {
   const denied = [aclOf({ permissionType: PermissionType.DENY, operation: ALL })];
   assert.equal(
     authorizer(denied, { superUsers: new Set([ALICE.principal]) }).mayDo(ALICE, WRITE, TOPIC, 'orders'),
@@ -42,7 +42,7 @@ test('a super user may do everything, a denial notwithstanding', () => {
   );
 });
 
-test('names, prefixes and * name a resource; hosts and principals narrow it', () => {
+test('ACLs match by literal name, prefix or wildcard, and by host and principal', () => {
   const may = (init: Partial<AclBinding>, name = 'orders') =>
     authorizer([aclOf(init)]).mayDo(ALICE, READ, TOPIC, name);
   assert.equal(may({}), true);
@@ -57,7 +57,7 @@ test('names, prefixes and * name a resource; hosts and principals narrow it', ()
   assert.equal(may({ resourceType: ResourceType.GROUP }), false);
 });
 
-test('what an operation implies, it implies where it is allowed only', () => {
+test('implied operations apply to ALLOW but not to DENY', () => {
   const allowed = authorizer([aclOf({ operation: WRITE })]);
   assert.equal(allowed.mayDo(ALICE, DESCRIBE, TOPIC, 'orders'), true);
   assert.equal(allowed.mayDo(ALICE, READ, TOPIC, 'orders'), false);
@@ -71,7 +71,7 @@ test('what an operation implies, it implies where it is allowed only', () => {
   assert.equal(denied.mayDo(ALICE, DESCRIBE, TOPIC, 'orders'), true);
 });
 
-test('somewhere: an allowance that no denial takes back whole', () => {
+test('isAllowedOnAnyResource needs an ALLOW that no DENY covers completely', () => {
   const denyPrefix = aclOf({
     resourceName: 'ord',
     patternType: PatternType.PREFIXED,
@@ -91,7 +91,7 @@ test('somewhere: an allowance that no denial takes back whole', () => {
   assert.equal(authorizer([], { allowEveryoneIfNoAclFound: true }).mayDoSomewhere(ALICE, READ, TOPIC), true);
 });
 
-test('the index decides as a look at every rule does', () => {
+test('the index gives the same result as a linear scan', () => {
   const name = fc.constantFrom('a', 'ab', 'abc', 'b', '*');
   const acl = fc.record({
     resourceType: fc.constantFrom(TOPIC, ResourceType.GROUP),
@@ -132,7 +132,7 @@ test('the index decides as a look at every rule does', () => {
   );
 });
 
-test('somewhere: not every denial is looked at for every allowance', () => {
+test('isAllowedOnAnyResource does not compare every DENY with every ALLOW', () => {
   let looks = 0;
   const names = Array.from({ length: 200 }, (_, index) => `topic-${index}`);
   const denials = names.map((name) => ({
@@ -144,5 +144,5 @@ test('somewhere: not every denial is looked at for every allowance', () => {
   }));
   const rules = authorizer([...names.map((resourceName) => aclOf({ resourceName })), ...denials]);
   assert.equal(rules.mayDoSomewhere(ALICE, READ, TOPIC), false);
-  assert.ok(looks < 20 * names.length, `${looks} looks`);
+  assert.ok(looks < 20 * names.length, `${looks} reads`);
 });

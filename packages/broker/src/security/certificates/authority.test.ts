@@ -7,7 +7,7 @@ import { commonNameOf, createAuthority, issue, type Certified } from './authorit
 const NOW = Date.UTC(2026, 11, 20);
 const authority = createAuthority({ name: 'Moldau test', nowMs: Date.now(), days: 3650 });
 
-test('an authority signs certificates, and what it issues cannot', () => {
+test('the CA can sign certificates, and issued certificates cannot', () => {
   const root = new X509Certificate(authority.certificate);
   assert.equal(root.ca, true);
   assert.equal(root.verify(root.publicKey), true);
@@ -16,10 +16,10 @@ test('an authority signs certificates, and what it issues cannot', () => {
   assert.equal(certificate.ca, false);
   assert.equal(commonNameOf(certificate), 'alice');
   assert.equal(certificate.validToDate.getTime(), NOW + 30 * 86_400_000);
-  assert.deepEqual(certificate.keyUsage, ['1.3.6.1.5.5.7.3.2'], 'for clients alone');
+  assert.deepEqual(certificate.keyUsage, ['1.3.6.1.5.5.7.3.2'], 'clientAuth only');
 });
 
-test('a broker is known by its names and addresses', () => {
+test('a broker certificate contains its DNS names and IP addresses', () => {
   const hosts = ['localhost', 'kafka.example', '127.0.0.1', '::1', '2001:db8::7:0:1'];
   const issued = issue(authority, { name: 'broker', hosts, nowMs: NOW, days: 30 });
   const certificate = new X509Certificate(issued.certificate);
@@ -28,7 +28,7 @@ test('a broker is known by its names and addresses', () => {
   assert.match(certificate.subjectAltName ?? '', /DNS:kafka\.example, IP Address:127\.0\.0\.1/);
 });
 
-test('times beyond 2049, and every length of names', () => {
+test('encodes dates after 2049 and names of any length', () => {
   for (const length of [1, 60, 64]) {
     const name = 'n'.repeat(length);
     const late = createAuthority({ name, nowMs: Date.UTC(2049, 0, 1), days: 3650 });
@@ -76,7 +76,7 @@ async function handshake(server: Certified, client: Certified | undefined): Prom
   }
 }
 
-test('TLS takes both, and refuses those of another authority', { timeout: 30_000 }, async () => {
+test('TLS accepts issued certificates and rejects those from another CA', { timeout: 30_000 }, async () => {
   const nowMs = Date.now();
   const hosts = ['127.0.0.1'];
   const broker = issue(authority, { name: 'broker', hosts, nowMs, days: 1 });

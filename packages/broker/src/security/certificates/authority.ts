@@ -87,7 +87,7 @@ export function issue(authority: Certified, wanted: Wanted): Certified {
     ],
   });
   const certificate = new X509Certificate(result.certificate);
-  assert(certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey), 'its authority issued it');
+  assert(certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey), 'the certificate must verify against its CA');
   for (const host of hosts)
     assert((isIP(host) === 0 ? certificate.checkHost(host) : certificate.checkIP(host)) !== undefined, host);
   return result;

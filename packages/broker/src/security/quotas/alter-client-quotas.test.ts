@@ -28,8 +28,8 @@ function problemOf(entity: Names, ops: Ops): string {
 const quotasOf = (image: MetadataImage) =>
   [...image.clientQuotas.values()].map(({ entity, values }) => [entity, Object.fromEntries(values)]);
 
-describe('altering client quotas', () => {
-  it('sets what is new or different, removes what is there, and leaves the rest', () => {
+describe('alterClientQuotas', () => {
+  it('sets new and changed quotas, removes existing ones and keeps the rest', () => {
     const set = alterClientQuotas(
       emptyImage(),
       [
@@ -69,7 +69,7 @@ describe('altering client quotas', () => {
     ]);
   });
 
-  it('writes nothing when it only validates, or when nothing would change', () => {
+  it('makes no changes with validateOnly or if the values are unchanged', () => {
     const wanted = [alteration({ user: 'u' }, [['producer_byte_rate', 1]])];
     assert.deepEqual(alterClientQuotas(emptyImage(), wanted, { validateOnly: true }).changes, []);
     const { changes } = alterClientQuotas(emptyImage(), wanted, { validateOnly: false });
@@ -77,7 +77,7 @@ describe('altering client quotas', () => {
     assert.deepEqual(alterClientQuotas(image, wanted, { validateOnly: false }).changes, []);
   });
 
-  it('refuses entities and values with the texts of Kafka', () => {
+  it('rejects invalid entities and values with the Kafka error messages', () => {
     const rate: Ops = [['producer_byte_rate', 1]];
     const cases: readonly [Names, Ops, string][] = [
       [{}, rate, 'Invalid empty client quota entity'],
@@ -122,7 +122,7 @@ describe('altering client quotas', () => {
     assert.match(problemOf({ ip: '::1', user: 'u' }, rate), /Invalid quota entity combination/);
   });
 
-  it('applies the first of two alterations of an entity and tells that the second was ignored', () => {
+  it('applies the first of two entries for an entity and reports the duplicate', () => {
     const { changes, answer } = alterClientQuotas(
       emptyImage(),
       [
@@ -142,7 +142,7 @@ describe('altering client quotas', () => {
     );
   });
 
-  it('keeps a bounded number of entities', () => {
+  it('limits the number of entities', () => {
     const full = applyChanges(
       emptyImage(),
       Array.from({ length: MAX_QUOTA_ENTITIES }, (_, i) => ({
@@ -161,6 +161,6 @@ describe('altering client quotas', () => {
     );
     assert.equal(changes.length, 1);
     assert.equal(answer[0]?.errorCode, ErrorCode.NONE);
-    assert.match(answer[1]?.errorMessage ?? '', /quotas for 10000 entities already/);
+    assert.match(answer[1]?.errorMessage ?? '', /limit of 10000 quota entities/);
   });
 });

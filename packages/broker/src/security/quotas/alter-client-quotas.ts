@@ -58,7 +58,7 @@ export function alterClientQuotas(
         entity: named,
         ...refusal(
           ErrorCode.INVALID_REQUEST,
-          `There are quotas for ${MAX_QUOTA_ENTITIES} entities already, which is the most that this cluster keeps; remove some, or set defaults.`,
+          `The cluster has reached its limit of ${MAX_QUOTA_ENTITIES} quota entities. Remove some, or ` + 'use default quotas.',
         ),
       });
       continue;
@@ -102,7 +102,7 @@ function entityOf(names: ReadonlyMap<string, string | null>): QuotaEntity | Outc
     if (!isQuotaEntityType(type)) return invalid(`Unhandled client quota entity type: ${type}`);
     if (name === '') return invalid(`Empty ${type} not supported`);
     if (name !== null && name.length > MAX_ENTITY_NAME_LENGTH)
-      return invalid(`The name of a ${type} has at most ${MAX_ENTITY_NAME_LENGTH} characters`);
+      return invalid(`The name of a ${type} must not exceed ${MAX_ENTITY_NAME_LENGTH} characters`);
     entity[type] = name;
   }
   const { ip } = entity;

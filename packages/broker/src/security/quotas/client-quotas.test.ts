@@ -16,8 +16,8 @@ class World {
   }
 }
 
-describe('the quotas of clients', () => {
-  it('are not active when there are none', () => {
+describe('ClientQuotas', () => {
+  it('is inactive without quotas', () => {
     const world = new World();
     assert.equal(world.quotas.active, false);
     world.set({ user: 'u' }, { producer_byte_rate: 1 });
@@ -26,7 +26,7 @@ describe('the quotas of clients', () => {
     assert.equal(world.quotas.active, false);
   });
 
-  it('hold back who produces more than the limit, for as long as the excess is worth', () => {
+  it('throttles a producer in proportion to its excess', () => {
     const world = new World();
     world.set({ 'client-id': 'c' }, { producer_byte_rate: 1000 });
     assert.equal(world.quotas.produced(CLIENT, 10_000, 0), 0);
@@ -35,7 +35,7 @@ describe('the quotas of clients', () => {
     assert.equal(world.quotas.fetched(CLIENT, 1e9, 0), 0);
   });
 
-  it('measure those who share a limit together', () => {
+  it('measures clients that share a limit together', () => {
     const world = new World();
     world.set({ user: null }, { producer_byte_rate: 1000 });
     assert.equal(world.quotas.produced(CLIENT, 10_000, 0), 0);
@@ -43,7 +43,7 @@ describe('the quotas of clients', () => {
     assert.equal(world.quotas.produced({ principal: 'other', clientId: 'd' }, 1000, 0), 0);
   });
 
-  it('hold from the next request on when they change', () => {
+  it('applies a changed quota from the next request', () => {
     const world = new World();
     world.set({ 'client-id': 'c' }, { producer_byte_rate: 1000 });
     assert.equal(world.quotas.produced(CLIENT, 10_000, 0), 0);
@@ -53,7 +53,7 @@ describe('the quotas of clients', () => {
     assert.equal(world.quotas.produced(CLIENT, 0, 0), 0);
   });
 
-  it('take back what a fetch did not send', () => {
+  it('does not count a fetch response that was not sent', () => {
     const world = new World();
     world.set({ 'client-id': 'c' }, { consumer_byte_rate: 1000 });
     assert.equal(world.quotas.fetchable(CLIENT), 10_000);
@@ -64,7 +64,7 @@ describe('the quotas of clients', () => {
     assert.equal(world.quotas.fetched(CLIENT, 1000, 0), 0);
   });
 
-  it('let a batch through that is larger than the quota allows at once, and take the time for it afterwards', () => {
+  it('lets an idle client fetch an oversized batch and throttles it afterwards', () => {
     const world = new World();
     world.set({ 'client-id': 'c' }, { consumer_byte_rate: 1000 });
     assert.equal(world.quotas.fetched(CLIENT, 50_000, 0), 0);
@@ -74,7 +74,7 @@ describe('the quotas of clients', () => {
     assert.equal(world.quotas.fetched(CLIENT, 50_000, 40_000), 0);
   });
 
-  it('hold back who lets the broker work too much, one window at most', () => {
+  it('throttles request time for at most one window', () => {
     const world = new World();
     world.set({ 'client-id': 'c' }, { request_percentage: 1 });
     // 100 ms in ten seconds is one percent.
@@ -84,7 +84,7 @@ describe('the quotas of clients', () => {
     assert.equal(world.quotas.worked(CLIENT, 0, 0), 1000);
   });
 
-  it('bound how often an address connects; a connection that is refused does not count', () => {
+  it('limits the connection rate per address and does not count rejected connections', () => {
     const world = new World();
     world.set({ ip: '10.0.0.1' }, { connection_creation_rate: 2 });
     for (let i = 0; i < 20; i += 1) assert.equal(world.quotas.connected('10.0.0.1', 0), 0);

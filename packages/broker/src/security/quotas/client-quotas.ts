@@ -33,8 +33,8 @@ export class ClientQuotas {
   readonly #windows: QuotaWindows;
   #quotas: MetadataImage['clientQuotas'] = new Map();
   #limits = new QuotaLimits(this.#quotas);
-  readonly #produced: Rates;
-  readonly #fetched: Rates;
+  readonly #produceRates: Rates;
+  readonly #fetchRates: Rates;
   readonly #requestTime: Rates;
   readonly #connections: Rates;
 
@@ -45,8 +45,8 @@ export class ClientQuotas {
   constructor(image: () => MetadataImage, windows: QuotaWindows, ratesBytes: number) {
     this.#image = image;
     this.#windows = windows;
-    this.#produced = new TrackedClients(ratesBytes);
-    this.#fetched = new TrackedClients(ratesBytes);
+    this.#produceRates = new TrackedClients(ratesBytes);
+    this.#fetchRates = new TrackedClients(ratesBytes);
     this.#requestTime = new TrackedClients(ratesBytes);
     this.#connections = new TrackedClients(ratesBytes);
   }
@@ -61,7 +61,7 @@ export class ClientQuotas {
   /** Records a Produce request and returns the throttle time in ms. */
   produced(client: QuotaClient, bytes: number, nowMs: number): number {
     const found = this.#limits.find(PRODUCER_BYTE_RATE, client);
-    return found === undefined ? 0 : this.#record(this.#produced, client, found, bytes, nowMs);
+    return found === undefined ? 0 : this.#record(this.#produceRates, client, found, bytes, nowMs);
   }
 
   /**
@@ -82,8 +82,8 @@ export class ClientQuotas {
   fetched(client: QuotaClient, bytes: number, nowMs: number): number {
     const found = this.#limits.find(CONSUMER_BYTE_RATE, client);
     if (found === undefined) return 0;
-    const quiet = this.#rate(this.#fetched, found.sharedBy, client.principal, nowMs).rate(nowMs) === 0;
-    const excessMs = this.#record(this.#fetched, client, found, bytes, nowMs);
+    const quiet = this.#rate(this.#fetchRates, found.sharedBy, client.principal, nowMs).rate(nowMs) === 0;
+    const excessMs = this.#record(this.#fetchRates, client, found, bytes, nowMs);
     return quiet ? 0 : excessMs;
   }
 
@@ -91,7 +91,7 @@ export class ClientQuotas {
   notFetched(client: QuotaClient, bytes: number, nowMs: number): void {
     const found = this.#limits.find(CONSUMER_BYTE_RATE, client);
     if (found !== undefined)
-      this.#rate(this.#fetched, found.sharedBy, client.principal, nowMs).record(-bytes, nowMs);
+      this.#rate(this.#fetchRates, found.sharedBy, client.principal, nowMs).record(-bytes, nowMs);
   }
 
   /** Records request processing time and returns the throttle time in ms, capped at one window. */
@@ -153,7 +153,7 @@ export class ClientQuotas {
     this.#quotas = quotas;
     this.#limits = new QuotaLimits(quotas);
     if (quotas.size > 0) return;
-    for (const rates of [this.#produced, this.#fetched, this.#requestTime, this.#connections]) rates.clear();
+    for (const rates of [this.#produceRates, this.#fetchRates, this.#requestTime, this.#connections]) rates.clear();
   }
 }
 

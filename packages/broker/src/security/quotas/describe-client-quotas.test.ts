@@ -29,8 +29,8 @@ function found(filter: readonly (readonly [string, number, string | null])[], st
   return 'errorCode' in answer ? answer : answer.map(({ entity }) => entity);
 }
 
-describe('describing client quotas', () => {
-  it('finds entities that have at least the types of the filter, or exactly those when it is strict', () => {
+describe('describeClientQuotas', () => {
+  it('matches entities with at least the types in the filter, or exactly those types if strict', () => {
     assert.deepEqual(found([['user', EXACT, 'u']]), [
       { user: 'u' },
       { user: 'u', 'client-id': 'c' },
@@ -47,7 +47,7 @@ describe('describing client quotas', () => {
     assert.deepEqual(found([['ip', ANY, null]], true), [{ ip: '10.0.0.1' }]);
   });
 
-  it('refuses a filter that means nothing, with the texts of Kafka', () => {
+  it('rejects an invalid filter with the Kafka error messages', () => {
     const cases: readonly [Parameters<typeof found>[0], ErrorCode, RegExp][] = [
       [[['', EXACT, 'g']], ErrorCode.INVALID_REQUEST, /Invalid empty entity type/],
       [[['group', EXACT, 'g']], ErrorCode.UNSUPPORTED_VERSION, /Unsupported entity type group/],

@@ -22,12 +22,12 @@ function world(): { quotas: MutationQuotas; wait: (ms: number) => void } {
   };
 }
 
-describe('the quota of changes of partitions', () => {
-  it('does not concern clients without one', () => {
+describe('MutationQuotas', () => {
+  it('returns no quota for a client without one', () => {
     assert.equal(world().quotas.for({ ...CLIENT, clientId: 'd' }, true), undefined);
   });
 
-  it('that is strict lets one change go beyond it and refuses those after it until the debt is paid off', () => {
+  it('in strict mode, allows one mutation over the limit and rejects more until the bucket recovers', () => {
     const { quotas, wait } = world();
     const first = quotas.for(CLIENT, true);
     assert(first !== undefined);
@@ -42,7 +42,7 @@ describe('the quota of changes of partitions', () => {
     assert.equal(quotas.for(CLIENT, true)?.take(1), undefined);
   });
 
-  it('that is permissive refuses nothing and holds the client back', () => {
+  it('in permissive mode, allows every mutation and throttles the client', () => {
     const { quotas } = world();
     const quota = quotas.for(CLIENT, false);
     assert(quota !== undefined);
@@ -52,7 +52,7 @@ describe('the quota of changes of partitions', () => {
     assert.equal(quota.throttleMs, 5000);
   });
 
-  it('counts a request once that is decided twice', () => {
+  it('counts a retried request once', () => {
     const { quotas } = world();
     const quota = quotas.for(CLIENT, true);
     quota?.begin();

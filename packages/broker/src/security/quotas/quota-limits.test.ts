@@ -32,8 +32,8 @@ function limitsOf(quotas: readonly (readonly [QuotaEntity, number])[]): QuotaLim
 const find = (limits: QuotaLimits, principal: string, clientId: string) =>
   limits.find('producer_byte_rate', { principal, clientId });
 
-describe('the limit of a client', () => {
-  it('is that of the most specific quota', () => {
+describe('QuotaLimits.find', () => {
+  it('returns the most specific quota', () => {
     for (let first = 0; first < ORDER.length; first += 1) {
       const limits = limitsOf(ORDER.slice(first).map((entity, i) => [entity, first + i + 1]));
       assert.equal(find(limits, 'u', 'c')?.limit, first + 1, `without the first ${first}`);
@@ -41,7 +41,7 @@ describe('the limit of a client', () => {
     assert.equal(find(limitsOf([]), 'u', 'c'), undefined);
   });
 
-  it('does not hold for others', () => {
+  it('does not apply a quota to other clients', () => {
     const limits = limitsOf([
       [{ user: 'u', 'client-id': 'c' }, 1],
       [{ 'client-id': 'x' }, 2],
@@ -54,7 +54,7 @@ describe('the limit of a client', () => {
     assert.equal(limits.find('consumer_byte_rate', { principal: 'u', clientId: 'c' }), undefined);
   });
 
-  it('is shared by user, by client id or by both, as the quota says', () => {
+  it('shares a limit by user, client ID or both, depending on the entity', () => {
     const both = limitsOf([[{ user: null, 'client-id': null }, 1]]);
     assert.notEqual(find(both, 'u', 'c')?.sharedBy, find(both, 'u', 'd')?.sharedBy);
     assert.notEqual(find(both, 'u', 'c')?.sharedBy, find(both, 'v', 'c')?.sharedBy);
@@ -67,7 +67,7 @@ describe('the limit of a client', () => {
     assert.notEqual(find(client, 'u', 'c')?.sharedBy, find(client, 'u', 'd')?.sharedBy);
   });
 
-  it('of a connection without a client id is that of its user', () => {
+  it('uses only user quotas for a connection without a client ID', () => {
     const limits = limitsOf(ORDER.map((entity, i) => [entity, i + 1]));
     assert.equal(find(limits, 'u', '')?.limit, 3);
     assert.equal(find(limits, 'v', '')?.limit, 6);
@@ -75,8 +75,8 @@ describe('the limit of a client', () => {
   });
 });
 
-describe('the connection rate of an address', () => {
-  it('is its own, or the default', () => {
+describe('QuotaLimits.connectionRate', () => {
+  it('returns the limit of the address, or else the default', () => {
     const limits = limitsOf([
       [{ ip: '10.0.0.1' }, 5],
       [{ ip: null }, 7],

@@ -3,8 +3,8 @@ import { describe, it } from 'node:test';
 import { check, double, integer, property, tuple, array } from 'fast-check';
 import { SampledRate } from './sampled-rate.ts';
 
-describe('a sampled rate', () => {
-  it('is taken over all windows but one from the first moment on', () => {
+describe('SampledRate', () => {
+  it('uses all but one of its windows from the start', () => {
     const rate = new SampledRate(11, 1000);
     rate.record(1000, 0);
     assert.equal(rate.spanMs(0), 10_000);
@@ -14,7 +14,7 @@ describe('a sampled rate', () => {
     assert.equal(rate.spanMs(1000), 10_000);
   });
 
-  it('says how long to wait: so that the same amount over the longer time is the limit', () => {
+  it('returns the throttle time that brings the rate down to the limit', () => {
     const rate = new SampledRate(11, 1000);
     rate.record(1000, 0);
     assert.equal(rate.excessMs(100, 0), 0);
@@ -22,7 +22,7 @@ describe('a sampled rate', () => {
     assert.equal(rate.excessMs(80, 0), 2500);
   });
 
-  it('forgets a window when it has passed', () => {
+  it('drops expired windows', () => {
     const rate = new SampledRate(3, 1000);
     rate.record(300, 0);
     rate.record(300, 1000);
@@ -32,7 +32,7 @@ describe('a sampled rate', () => {
     assert.equal(rate.rate(10_000), 0);
   });
 
-  it('takes back what was recorded', () => {
+  it('undoes a recorded value', () => {
     const rate = new SampledRate(11, 1000);
     rate.record(500, 100);
     rate.record(4000, 200);
@@ -40,7 +40,7 @@ describe('a sampled rate', () => {
     assert.equal(rate.rate(200), 500 / 10.1);
   });
 
-  it('keeps a client that waits as told at its limit', () => {
+  it('holds a client that respects the throttle time to its limit', () => {
     check(
       property(
         integer({ min: 1, max: 20 }),

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { TRACKED_CLIENT_IDLE_MS, TrackedClients } from './tracked-clients.ts';
 
-describe('what is remembered about clients', () => {
-  it('is the same as long as the client is seen', () => {
+describe('TrackedClients', () => {
+  it('returns the same entry while it is in use', () => {
     const tracked = new TrackedClients<object>(1e6);
     const first = tracked.get('a', 0, () => ({}));
     assert.equal(
@@ -12,7 +12,7 @@ describe('what is remembered about clients', () => {
     );
   });
 
-  it('goes an hour after it was last used, when another comes', () => {
+  it('expires entries that have been idle for an hour when a new one is added', () => {
     const tracked = new TrackedClients<number>(1e6);
     tracked.get('idle', 0, () => 1);
     tracked.get('busy', 0, () => 1);
@@ -29,7 +29,7 @@ describe('what is remembered about clients', () => {
     );
   });
 
-  it('is bounded: who was not seen for longest goes first', () => {
+  it('evicts the least recently used entry when full', () => {
     const tracked = new TrackedClients<number>(3 * 702);
     for (const key of ['a', 'b', 'c', 'a', 'd']) tracked.get(key, 0, () => 1);
     assert.equal(tracked.size, 3);
@@ -54,7 +54,7 @@ describe('what is remembered about clients', () => {
     );
   });
 
-  it('is bounded in bytes: names of 32 KB leave room for few', () => {
+  it('counts key length towards the memory limit', () => {
     const tracked = new TrackedClients<number>(1e6);
     for (let client = 0; client < 1000; client++) tracked.get(`${client}`.padEnd(32_000), 0, () => 1);
     assert.equal(tracked.size, 15);

@@ -35,7 +35,7 @@ function transcript(...events: (readonly [number, string | Step])[]): string[] {
   });
 }
 
-test('a login goes its way, and is not made anew where it lasts as long as the connection', () => {
+test('authenticates, and rejects reauthentication of a session that does not expire', () => {
   assert.deepEqual(
     transcript(
       [0, 'A'],
@@ -47,46 +47,46 @@ test('a login goes its way, and is not made anew where it lasts as long as the c
     [
       'exchange NONE 0',
       'exchange NONE 0',
-      'in NONE 0',
-      'in ILLEGAL_SASL_STATE 0',
-      'in ILLEGAL_SASL_STATE SaslAuthenticate request received after successful authentication',
+      'authenticated NONE 0',
+      'authenticated ILLEGAL_SASL_STATE 0',
+      'authenticated ILLEGAL_SASL_STATE SaslAuthenticate request received after successful authentication',
     ],
   );
 });
 
-test('a login that lasts for a time is made anew, by the same user and the same mechanism, at most once a second', () => {
+test('an expiring session reauthenticates with the same user and mechanism, at most once per second', () => {
   const began = [
     [0, 'B'],
     [1, accepted('al')],
   ] as const;
-  const inFirst = ['exchange NONE 0', 'in NONE 5000'];
+  const inFirst = ['exchange NONE 0', 'authenticated NONE 5000'];
   assert.deepEqual(transcript(...began, [900, 'B'], [4000, 'B'], [4001, accepted('al', 1_000_000 + 6001)]), [
     ...inFirst,
-    'in ILLEGAL_SASL_STATE 0',
+    'authenticated ILLEGAL_SASL_STATE 0',
     'exchange NONE 0',
-    'in NONE 2000',
+    'authenticated NONE 2000',
   ]);
   assert.deepEqual(transcript(...began, [4000, 'B'], [4001, accepted('bo')]).slice(3), [
-    'out SASL_AUTHENTICATION_FAILED Cannot change principals during re-authentication from User:al: User:bo',
+    'failed SASL_AUTHENTICATION_FAILED Cannot change principals during re-authentication from ' + 'User:al: User:bo',
   ]);
   assert.deepEqual(transcript(...began, [4000, 'A'], [4001, accepted('al')]).slice(3), [
-    "out SASL_AUTHENTICATION_FAILED SASL mechanism 'A' requested by client is not supported for re-authentication of mechanism 'B'",
+    'failed SASL_AUTHENTICATION_FAILED SASL mechanism \'A\' requested by client is not supported for ' + 're-authentication of mechanism \'B\'',
   ]);
 });
 
-test('whoever is refused is out, and nothing leads back', () => {
+test('the failed state is final', () => {
   assert.deepEqual(transcript([0, 'C'], [1, 'A']), [
-    'out UNSUPPORTED_SASL_MECHANISM 0',
-    'out ILLEGAL_SASL_STATE 0',
+    'failed UNSUPPORTED_SASL_MECHANISM 0',
+    'failed ILLEGAL_SASL_STATE 0',
   ]);
   assert.deepEqual(transcript([0, 'A'], [1, { kind: 'refused' }], [2, accepted('al')]), [
     'exchange NONE 0',
-    'out SASL_AUTHENTICATION_FAILED Authentication failed during authentication due to invalid credentials with SASL mechanism A',
-    'out ILLEGAL_SASL_STATE SaslAuthenticate request received after successful authentication',
+    'failed SASL_AUTHENTICATION_FAILED Authentication failed during authentication due to invalid ' + 'credentials with SASL mechanism A',
+    'failed ILLEGAL_SASL_STATE SaslAuthenticate request received after successful authentication',
   ]);
 });
 
-test('each state lets in what belongs to it', () => {
+test('each state allows only its own APIs', () => {
   const session = { user: 'al', mechanism: 'B', byToken: false, endsMs: 10 };
   const states: LoginState[] = [
     { at: 'handshake' },
@@ -98,5 +98,5 @@ test('each state lets in what belongs to it', () => {
   const letIn = (ms: number) =>
     states.map((state) => keys.map((key) => (admits(state, key, ms) ? 1 : 0)).join(''));
   assert.deepEqual(letIn(9), ['1100', '1010', '1111', '0000']);
-  assert.deepEqual(letIn(10), ['1100', '1010', '0100', '0000'], 'a login that is over can only be made anew');
+  assert.deepEqual(letIn(10), ['1100', '1010', '0100', '0000'], 'an expired session allows only SaslHandshake');
 });

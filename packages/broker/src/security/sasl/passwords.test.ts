@@ -32,7 +32,7 @@ function keptPasswords(image: () => MetadataImage) {
   };
 }
 
-test('who has shown his password before does not wait behind those who guess', async () => {
+test('a cached password does not wait for pending guesses', async () => {
   const image = withPassword(emptyImage(), 'ada', 'pencil');
   const { check } = keptPasswords(() => image);
   assert.equal(await check('ada', 'pencil'), true);
@@ -45,7 +45,7 @@ test('who has shown his password before does not wait behind those who guess', a
   assert.deepEqual(answered, ['ada pencil: true', 'ada pen: false', 'eve pencil: false']);
 });
 
-test('one who guesses a thousand passwords waits for himself; who comes from elsewhere is next', async () => {
+test('a flood of guesses from one address does not delay other addresses', async () => {
   const { check, looked } = keptPasswords(() => withPassword(emptyImage(), 'ada', 'pencil'));
   const guesses = Array.from({ length: 1010 }, (_, index) => check('ada', `${index}`, '198.51.100.66'));
   assert.equal(await check('ada', 'pencil'), true);
@@ -55,7 +55,7 @@ test('one who guesses a thousand passwords waits for himself; who comes from els
   assert.equal(looked.length, 1002);
 });
 
-test('of many who come with the same password at once it is looked at once', async () => {
+test('concurrent attempts with the same password are hashed once', async () => {
   const image = withPassword(emptyImage(), 'ada', 'pencil');
   const { check, looked } = keptPasswords(() => image);
   const crowd = Array.from({ length: 50 }, () => check('ada', 'pencil'));
@@ -63,7 +63,7 @@ test('of many who come with the same password at once it is looked at once', asy
   assert.deepEqual(looked, ['pencil']);
 });
 
-test('a changed password counts at once, the old one no more', async () => {
+test('a password change takes effect immediately', async () => {
   let image = withPassword(emptyImage(), 'ada', 'pencil');
   const { check } = keptPasswords(() => image);
   assert.equal(await check('ada', 'pencil'), true);
@@ -71,7 +71,7 @@ test('a changed password counts at once, the old one no more', async () => {
   assert.deepEqual([await check('ada', 'pencil'), await check('ada', 'crayon')], [false, true]);
 });
 
-test('passwords of the settings: nobody else gets in, with none neither', () => {
+test('static passwords reject wrong passwords, unknown users and empty passwords', () => {
   const check = passwordsOfSettings(new Map([['ada', 'pencil']]));
   assert.equal(check('ada', 'pencil'), true);
   for (const [user, password] of [

@@ -36,11 +36,11 @@ async function said(...messages: string[]): Promise<string[]> {
   return answers;
 }
 
-test('the exchange is that of RFC 7677', async () => {
+test('matches the example in RFC 7677', async () => {
   assert.deepEqual(await said(FIRST, FINAL), [CHALLENGE, 'v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=']);
 });
 
-test("librdkafka's own part of the nonce may stand there twice", async () => {
+test('accepts the repeated client nonce of old librdkafka versions', async () => {
   const unproven = `c=biws,r=rOprNGfwEbeRWgbNEkqOrOprNGfwEbeRWgbNEkqO${NONCE}`;
   const salted = pbkdf2Sync('pencil', Buffer.from('W22ZaJ0SNY7soEsUEjb6gQ==', 'base64'), 4096, 32, 'sha256');
   const hmac = (key: Buffer, text: string): Buffer => createHmac('sha256', key).update(text).digest();
@@ -51,7 +51,7 @@ test("librdkafka's own part of the nonce may stand there twice", async () => {
   assert.match((await said(FIRST, `${unproven},p=${proof}`))[1]!, /^v=/);
 });
 
-test('a proof that is changed, cut short, or of another exchange is refused', async () => {
+test('rejects a modified, truncated or replayed proof', async () => {
   for (const wrong of [
     FINAL.replace('p=d', 'p=e'),
     FINAL.replace('dHzb', ''),
@@ -65,14 +65,14 @@ test('a proof that is changed, cut short, or of another exchange is refused', as
     assert.deepEqual(await said(first), ['refused'], first);
 });
 
-test('somebody who does not exist is asked for a proof, always with the same salt, and refused only then', async () => {
+test('an unknown user gets a challenge with a stable salt and fails only at the proof', async () => {
   const [challenge] = await said('n,,n=nobody,r=x');
-  assert.match(challenge!, /^r=x.*,s=[A-Za-z0-9+/]{22}==,i=8192$/, 'like that of somebody who does');
+  assert.match(challenge!, /^r=x.*,s=[A-Za-z0-9+/]{22}==,i=8192$/, 'the challenge resembles that of a real user');
   assert.deepEqual(await said('n,,n=nobody,r=x', FINAL), [challenge, 'refused']);
   assert.notEqual((await said('n,,n=another,r=x'))[0], challenge);
 });
 
-test('names are encoded', async () => {
+test('decodes escaped user names', async () => {
   const seen: string[] = [];
   const exchange = scramExchange('sha256', { ...users, credential: (user) => void seen.push(user) }, NONCE);
   await exchange.next(Buffer.from('n,,n=a=2Cb=3Dé,r=x'));

@@ -31,11 +31,11 @@ export interface ScramUsers {
 const NAME = '(?:[^=,\\0]|=2C|=3D)+';
 const PRINTABLE = '[\\x21-\\x2b\\x2d-\\x7e]+';
 const FIRST = new RegExp(
-  `^n,(?:a=(?<forWhom>${NAME}))?,(?<bare>n=(?<user>${NAME}),r=(?<nonce>${PRINTABLE})(?<extensions>(?:,[A-Za-z]+=[^,]+)*))$`,
+  `^n,(?:a=(?<authorizationId>${NAME}))?,(?<bare>n=(?<user>${NAME}),r=(?<nonce>${PRINTABLE})(?<extensions>(?:,[A-Za-z]+=[^,]+)*))$`,
 );
 const BY_TOKEN = /,tokenauth=true(?:,|$)/i;
 const FINAL = new RegExp(
-  `^(?<unproven>c=(?<binding>[A-Za-z0-9+/=]+),r=(?<nonce>${PRINTABLE})(?:,[A-Za-z]+=[^,]+)*),p=(?<proof>[A-Za-z0-9+/=]+)$`,
+  `^(?<withoutProof>c=(?<binding>[A-Za-z0-9+/=]+),r=(?<nonce>${PRINTABLE})(?:,[A-Za-z]+=[^,]+)*),p=(?<proof>[A-Za-z0-9+/=]+)$`,
 );
 /** The GS2 header, which must not request channel binding. */
 const HEADER = /^n,(?:a=[^,]+)?,$/;
@@ -59,7 +59,7 @@ interface First {
   readonly user: string;
   /** Set for delegation token authentication. */
   readonly token: DelegationToken | undefined;
-  readonly forWhom: string | undefined;
+  readonly authorizationId: string | undefined;
   readonly bare: string;
   readonly said: string;
   readonly nonce: string;
@@ -90,7 +90,7 @@ async function begin(
   return {
     user,
     token: token?.token,
-    forWhom: groups['forWhom'] === undefined ? undefined : nameOf(groups['forWhom']),
+    authorizationId: groups['authorizationId'] === undefined ? undefined : nameOf(groups['authorizationId']),
     bare,
     said: `r=${both},s=${salt},i=${iterations}`,
     nonce: both,
@@ -111,7 +111,7 @@ function madeUp(users: ScramUsers, seed: Buffer): Pick<ScramCredential, 'salt' |
 
 function finish(hash: ScramHash, first: First, text: string): Step {
   const groups = FINAL.exec(text)?.groups as
-    | Record<'unproven' | 'binding' | 'nonce' | 'proof', string>
+    | Record<'withoutProof' | 'binding' | 'nonce' | 'proof', string>
     | undefined;
   // librdkafka before 2.6 prepends its own nonce a second time. That is safe to accept, because the server
   // nonce is complete and the proof covers what was sent. Kafka rejects it since 3.8.1, and accepted any
@@ -119,14 +119,14 @@ function finish(hash: ScramHash, first: First, text: string): Step {
   if (groups === undefined || (groups.nonce !== first.nonce && groups.nonce !== first.repeatedNonce))
     return refused();
   if (!HEADER.test(Buffer.from(groups.binding, 'base64').toString('utf8'))) return refused();
-  const signed = `${first.bare},${first.said},${groups.unproven}`;
+  const signed = `${first.bare},${first.said},${groups.withoutProof}`;
   const signature = createHmac(hash, first.storedKey).update(signed).digest();
   const proof = Buffer.from(groups.proof, 'base64');
   if (proof.length !== signature.length) return refused();
   const clientKey = proof.map((byte, i) => byte ^ (signature[i] as number));
   const isHis = timingSafeEqual(createHash(hash).update(clientKey).digest(), first.storedKey);
   if (!isHis || first.credential === undefined) return refused();
-  if (first.forWhom !== undefined && first.forWhom !== first.user)
+  if (first.authorizationId !== undefined && first.authorizationId !== first.user)
     return refused(
       'Authentication failed: Client requested an authorization id that is different from username',
     );

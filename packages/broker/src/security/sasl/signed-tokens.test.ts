@@ -33,7 +33,7 @@ async function start() {
   const place = { keys: [] as Key[], reads: 0, down: false };
   const readUrl = async (): Promise<string> => {
     place.reads += 1;
-    if (place.down) throw new Error('it does not answer');
+    if (place.down) throw new Error('endpoint unavailable');
     return JSON.stringify({ keys: place.keys.map(({ published }) => published) });
   };
   const tokens = new SignedTokens(SETTINGS, { clock, readUrl, logger: recordingLogger(logged) });
@@ -45,13 +45,13 @@ async function start() {
   return { clock, logged, place, tokens, sign, seconds };
 }
 
-test('a token says who it is and how long, unless it is forged, over, or for others', async () => {
+test('accepts a valid JWT and rejects forged, expired and wrongly addressed ones', async () => {
   const { place, tokens, sign, seconds, logged } = await start();
   const [own, strange] = [await newKey('1'), await newKey('1')];
   place.keys = [own];
   const token = await sign(own);
   assert.deepEqual(await tokens.check(token), { user: 'al', untilMs: (seconds() + 60) * 1000 });
-  assert.ok(await tokens.check(await sign(own, { exp: seconds() - 20 })), 'clocks differ a little');
+  assert.ok(await tokens.check(await sign(own, { exp: seconds() - 20 })), 'within the allowed clock skew');
   const [header, payload] = token.split('.');
   const none = Buffer.from('{"alg":"none"}').toString('base64url');
   for (const wrong of [
@@ -70,7 +70,7 @@ test('a token says who it is and how long, unless it is forged, over, or for oth
   assert.ok(logged.every((line) => !line.includes(payload!)));
 });
 
-test('keys are read anew for a token of a new one, not for each name that somebody invents, and outlive their place', async () => {
+test('refetches the JWKS for a new key, rate-limits unknown key IDs, and keeps the keys if the endpoint fails', async () => {
   const { clock, place, tokens, sign } = await start();
   const [first, second] = [await newKey('1'), await newKey('2')];
   place.keys = [first];
@@ -87,7 +87,7 @@ test('keys are read anew for a token of a new one, not for each name that somebo
   assert.equal(place.reads, 3);
 });
 
-test('the exchange is that of RFC 7628, with Kafka’s answer to a token that is not valid', async () => {
+test('the OAUTHBEARER exchange follows RFC 7628 and reports invalid tokens as Kafka does', async () => {
   const said = async (...messages: string[]): Promise<string[]> => {
     const exchange = oauthBearerExchange(async (token) =>
       token === 'good' ? { user: 'al', untilMs: 7 } : undefined,
@@ -105,8 +105,8 @@ test('the exchange is that of RFC 7628, with Kafka’s answer to a token that is
   assert.deepEqual(await said('n,a=al,\x01auth=Bearer good\x01traceId=1\x01\x01'), ['accepted ']);
   assert.deepEqual(await said('n,,\x01auth=Bearer bad\x01\x01', '\x01'), [
     'challenge {"status":"invalid_token"}',
-    'refused {"status":"invalid_token"}',
+    'rejected {"status":"invalid_token"}',
   ]);
   assert.match((await said('n,a=bo,\x01auth=Bearer good\x01\x01'))[0]!, /authorization id \(bo\)/);
-  assert.deepEqual(await said('n,,auth=Bearer good'), ['refused undefined']);
+  assert.deepEqual(await said('n,,auth=Bearer good'), ['rejected undefined']);
 });

@@ -47,7 +47,7 @@ export class SignedTokens {
     } catch (error) {
       if (!(error instanceof errors.JOSEError)) throw error;
       // The message names the invalid claim and contains no part of the token.
-      this.#surroundings.logger.info({ reason: error.message }, 'a token was refused');
+      this.#surroundings.logger.info({ event: 'auth.jwt_rejected', reason: error.message }, 'JWT rejected');
       return undefined;
     }
   };
@@ -80,7 +80,7 @@ export class SignedTokens {
       })
       .catch((error: unknown) => {
         const reason = (error as Error).message;
-        logger.warn({ url: keysUrl, reason }, 'the keys that sign tokens could not be read');
+        logger.warn({ event: 'auth.jwks_fetch_failed', url: keysUrl, reason }, 'failed to fetch the JWKS');
       })
       .finally(() => (this.#reading = undefined));
     return this.#reading;

@@ -131,7 +131,7 @@ function roomProblem(credentials: number): Outcome | undefined {
     ? undefined
     : refusal(
         ErrorCode.POLICY_VIOLATION,
-        `There are ${MAX_CREDENTIALS} credentials already, which is as many as there may be.`,
+        `Cannot create the credential: the cluster has reached its limit of ${MAX_CREDENTIALS} credentials.`,
       );
 }
 

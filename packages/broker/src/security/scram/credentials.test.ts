@@ -22,7 +22,7 @@ const upsertion = (
   saltedPassword: Buffer.from('salted password'),
 });
 
-test('the keys are those of RFC 7677, whose example they come from', () => {
+test('derives the keys of the RFC 7677 example', () => {
   // RFC 7677, section 3: user "user", password "pencil".
   const salt = Buffer.from('W22ZaJ0SNY7soEsUEjb6gQ==', 'base64');
   const saltedPassword = pbkdf2Sync('pencil', salt, 4096, 32, 'sha256');
@@ -36,7 +36,7 @@ test('the keys are those of RFC 7677, whose example they come from', () => {
   assert.equal(credential?.serverKey, 'wfPLwcE6nTWhTAmQ7tl2KeoiWGPlZqQxSrmfPwDl2dU=');
 });
 
-test('credentials are set, described, replaced and taken away, and are in snapshots', () => {
+test('credentials can be set, described, replaced and deleted, and survive a snapshot', () => {
   const set = alterCredentials(emptyImage(), [], [upsertion('a'), upsertion('b', SCRAM_SHA_512, 8192)]);
   let image = decodeSnapshot(encodeSnapshot(applyChanges(emptyImage(), set.changes)));
   image = applyChanges(image, alterCredentials(image, [], [upsertion('a', SCRAM_SHA_256, 5000)]).changes);
@@ -53,7 +53,7 @@ test('credentials are set, described, replaced and taken away, and are in snapsh
   assert.equal(errorName(a?.errorCode ?? 0), 'RESOURCE_NOT_FOUND');
 });
 
-test('what cannot be is refused user by user', () => {
+test('reports an error for each invalid user', () => {
   const { answer, changes } = alterCredentials(
     emptyImage(),
     [

@@ -61,7 +61,7 @@ export function subjectOf(certificate: Uint8Array): string {
 }
 
 function attribute([type, value]: readonly Element[]): string {
-  if (value === undefined) throw new RangeError('an attribute of the name has no value');
+  if (value === undefined) throw new RangeError('a subject attribute has no value');
   const numbers = objectId(contentOf(type, OID));
   const keyword = KEYWORDS[numbers];
   const encoding = TEXTS.get(value.tag);
@@ -76,7 +76,7 @@ const escaped = (text: string): string =>
   text.replaceAll(/[,=+<>#;"\\]|(?<=^[ \r]*)[ \r]|[ \r](?=[ \r]*$)/g, '\\$&').replaceAll('\0', '\\00');
 
 function swapped(bytes: Buffer): Buffer {
-  if (bytes.length % 2 !== 0) throw new RangeError('a text of 16 bits has half a letter');
+  if (bytes.length % 2 !== 0) throw new RangeError('a BMPString has an odd number of bytes');
   return bytes.swap16();
 }
 
@@ -94,7 +94,7 @@ function objectId(bytes: Uint8Array): string {
 }
 
 function contentOf(element: Element | undefined, tag: number): Uint8Array {
-  if (element?.tag !== tag) throw new RangeError(`the certificate has no element ${tag} where one belongs`);
+  if (element?.tag !== tag) throw new RangeError(`expected DER tag ${tag} in the certificate`);
   return element.content;
 }
 
@@ -111,7 +111,7 @@ function elements(bytes: Uint8Array): readonly Element[] {
       for (const end = start + size; length !== Infinity && start < end; start++)
         length = length * 256 + (bytes[start] ?? Infinity);
     }
-    if (start + length > bytes.length) throw new RangeError('an element is longer than what it is in');
+    if (start + length > bytes.length) throw new RangeError('a DER element is longer than its container');
     found.push({
       tag,
       whole: bytes.subarray(at, start + length),

@@ -32,7 +32,7 @@ const pem = ({ key, cert }: TestCertificate): Buffer => Buffer.from(key + cert);
 const DAY_MS = 86_400_000;
 
 test(
-  'files that have changed are taken up; broken ones are refused once, and the old ones stay',
+  'reloads changed files, and keeps the old certificates and warns once if they are invalid',
   options,
   async () => {
     const scheduler = SimulatedScheduler.fromSeed(1);
@@ -52,7 +52,7 @@ test(
         await write(Buffer.from(authority!.sign('/CN=b').key + authority!.sign('/CN=b').cert));
         await pass(3 * CHECK_MS);
         assert.equal(certificates.context, first);
-        assert.equal(logged.filter((line) => line.includes('cannot be used')).length, 1, logged.join('\n'));
+        assert.equal(logged.filter((line) => line.includes('failed to reload')).length, 1, logged.join('\n'));
         await write(pem(authority!.sign('/CN=c')));
         await pass(2 * CHECK_MS);
         assert.notEqual(certificates.context, first);
@@ -63,7 +63,7 @@ test(
   },
 );
 
-test('a certificate that ends soon is said once a day', options, async () => {
+test('warns once a day about a certificate near expiry', options, async () => {
   const scheduler = SimulatedScheduler.fromSeed(1);
   const logged: string[] = [];
   await scheduler.run(
@@ -89,13 +89,13 @@ test('a certificate that ends soon is said once a day', options, async () => {
         nowMs += DAY_MS / 2;
       }
       assert.deepEqual(warnings, [0, 0, 1, 1, 2]);
-      assert.match(logged[0]!, /ends soon/);
+      assert.match(logged[0]!, /expires soon/);
       certificates.close();
     })(),
   );
 });
 
-test('a PKCS12 store works; what does not is refused, with no secret in the error', options, async () => {
+test('loads a PKCS12 keystore, and rejects invalid stores without leaking secrets', options, async () => {
   const own = authority!.sign('/CN=a');
   const type = 'ssl.keystore.type=PKCS12';
   const settings = settingsOf(type, 'ssl.keystore.location=/s.p12', 'ssl.keystore.password=planted');
@@ -118,7 +118,7 @@ test('a PKCS12 store works; what does not is refused, with no secret in the erro
 });
 
 test(
-  "stores of Java's work, for keys and for whom to trust",
+  'loads keystores and truststores created by keytool',
   { skip: !hasKeytool && 'needs keytool' },
   async (t) => {
     const folder = mkdtempSync(join(tmpdir(), 'moldau-jks-'));
@@ -192,19 +192,19 @@ async function withClient(
 }
 
 test(
-  'a handshake is made once: with TLS 1.2 a client could ask for another one again and again',
+  'rejects TLS 1.2 renegotiation',
   options,
   () =>
     withClient('TLSv1.2', async (client) => {
       const answer = await new Promise<string>((resolve) => {
         client.on('error', (error) => resolve(error.message));
-        client.renegotiate({}, () => resolve('made again'));
+        client.renegotiate({}, () => resolve('renegotiated'));
       });
       assert.match(answer, /no renegotiation/);
     }),
 );
 
-test('the cipher is the one that is least work, whatever a client would take', options, async () => {
+test('prefers AES-128 over the cipher order of the client', options, async () => {
   const chosen: string[] = [];
   for (const version of ['TLSv1.2', 'TLSv1.3'] as const)
     await withClient(version, async (client) => void chosen.push(client.getCipher().name));

@@ -106,14 +106,14 @@ export class ListenerCertificates {
       this.#current = await certificatesFrom(settings, files);
       this.#warnedMs = -Infinity;
       logger.info(
-        { listener, validUntil: new Date(this.#current.validUntilMs) },
-        'new certificates are in use',
+        { event: 'tls.certificates_reloaded', listener, validUntil: new Date(this.#current.validUntilMs) },
+        'TLS certificates reloaded',
       );
     } catch (error) {
       const reason = (error as Error).message;
       if (this.#refusal === reason) return;
       this.#refusal = reason;
-      logger.warn({ listener, reason }, 'new certificates cannot be used: the listener keeps those it has');
+      logger.warn({ event: 'tls.certificate_reload_failed', listener, reason }, 'failed to reload TLS certificates, keeping the previous ones');
       return;
     }
     this.#refusal = undefined;
@@ -127,8 +127,8 @@ export class ListenerCertificates {
     if (validUntilMs - nowMs > WARN_BEFORE_MS || nowMs - this.#warnedMs < DAY_MS) return;
     this.#warnedMs = nowMs;
     logger.warn(
-      { listener: this.#listener, validUntil: new Date(validUntilMs) },
-      'the certificate of a listener ends soon, or has ended: clients will not connect then',
+      { event: 'tls.certificate_expiring', listener: this.#listener, validUntil: new Date(validUntilMs) },
+      'TLS certificate expires soon or has expired',
     );
   }
 }
@@ -138,7 +138,7 @@ async function readFiles({ keys, trusted }: TlsSettings, disk: Disk): Promise<St
     if (path === undefined) return undefined;
     const bytes = await readWhole(disk, path);
     if (bytes === undefined)
-      throw new CertificateError(`There is no file ${path}, which the settings of TLS name.`);
+      throw new CertificateError(`The TLS store file ${path} does not exist. Check the keystore and truststore locations.`);
     return bytes;
   };
   return { keys: await read(keys.location), trusted: await read(trusted.location) };

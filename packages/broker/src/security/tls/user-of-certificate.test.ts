@@ -8,7 +8,7 @@ import { principalMapping } from './principal-mapping.ts';
 const authority = testAuthority();
 
 test(
-  'the name in a certificate is written as Java does',
+  'formats the certificate subject as Java does',
   { skip: authority === undefined && 'needs openssl' },
   () => {
     const nameOf = (subject: string): string =>
@@ -23,7 +23,7 @@ test(
 );
 
 test(
-  'what is no certificate is an error, wherever it ends',
+  'a truncated certificate throws at any length',
   { skip: authority === undefined && 'needs openssl' },
   () => {
     const der = new X509Certificate(authority!.cert).raw;
@@ -32,7 +32,7 @@ test(
   },
 );
 
-test('the first rule that fits the whole name says who the user is', () => {
+test('the first rule that matches the whole subject determines the user', () => {
   const user = principalMapping(
     'RULE:^CN=(.*?),OU=(Shop|Store).*$/$1@$2/L, RULE:CN=([^,]+),O=x\\/y/$1/U,DEFAULT',
   );

@@ -13,7 +13,7 @@ export function userOfCertificate(rules: string): (certificate: Uint8Array) => s
     const user = mapping(name);
     if (user === undefined) throw new RangeError(`No rule of ssl.principal.mapping.rules applies to ${name}`);
     // The empty name is reserved for brokers (BROKER_PRINCIPAL).
-    if (user === '') throw new RangeError('The user would have an empty name');
+    if (user === '') throw new RangeError('The mapped principal name is empty');
     return user;
   };
 }

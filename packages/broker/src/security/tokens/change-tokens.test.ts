@@ -22,7 +22,7 @@ function outcome(image: MetadataImage, { changes, answer }: TokenDecision): [Met
   return [applyChanges(image, changes), typeof answer === 'number' ? errorName(answer) : answer.expiresMs];
 }
 
-test('a token lasts until it is not renewed in time, and never longer than it may', () => {
+test('renewals extend a token up to its maximum lifetime', () => {
   let [image, until] = outcome(emptyImage(), createToken(emptyImage(), asked('t'), 250, LIFETIMES, 0));
   assert.equal(until, 100);
   [image, until] = outcome(image, renewToken(image, 't', 'bo', 50, LIFETIMES, 60));
@@ -37,10 +37,10 @@ test('a token lasts until it is not renewed in time, and never longer than it ma
     'DELEGATION_TOKEN_EXPIRED',
   );
   [image] = outcome(image, createToken(image, asked('next'), 0, LIFETIMES, 250));
-  assert.deepEqual([...image.delegationTokens.keys()], ['next'], 'what is over is gone');
+  assert.deepEqual([...image.delegationTokens.keys()], ['next'], 'the expired token is removed');
 });
 
-test('only its owner and its renewers change a token, and it ends when they say', () => {
+test('only the owner and the renewers can expire a token', () => {
   const [image] = outcome(
     emptyImage(),
     createToken(emptyImage(), { ...asked('t'), requester: 'cy' }, 0, LIFETIMES, 0),
@@ -53,7 +53,7 @@ test('only its owner and its renewers change a token, and it ends when they say'
   assert.deepEqual([ended.delegationTokens.size, now], [0, 1]);
 });
 
-test('one user cannot take the room of all others', () => {
+test('one requester cannot fill the token pool', () => {
   const changes = Array.from({ length: MAX_TOKENS_OF_ONE }, (_, index) => {
     return createToken(emptyImage(), asked(`t-${index}`), 0, LIFETIMES, 0).changes;
   });
@@ -62,7 +62,7 @@ test('one user cannot take the room of all others', () => {
     createToken(image, { ...asked('t', requester), renewers }, 0, LIFETIMES, nowMs).answer;
   assert.equal(create('al', 1), ErrorCode.POLICY_VIOLATION);
   assert.notEqual(create('bo', 1), ErrorCode.POLICY_VIOLATION);
-  assert.notEqual(create('al', 100), ErrorCode.POLICY_VIOLATION, 'the others are over');
+  assert.notEqual(create('al', 100), ErrorCode.POLICY_VIOLATION, 'its other tokens have expired');
   const many = Array.from({ length: MAX_RENEWERS + 1 }, (_, index) => `user-${index}`);
   assert.equal(create('bo', 1, many), ErrorCode.POLICY_VIOLATION);
 });
@@ -82,7 +82,7 @@ test('large requesters leave the reserved slots to requesters that hold few', ()
   for (let user = 0; user < 100; user++) assert.ok(create(`bob-${user}`, []));
 });
 
-test('a secret tells whose it is, under the key that it was made with only', () => {
+test('an HMAC yields its token ID only with the right key', () => {
   const id = 'AAECAwQFBgcICQoLDA0ODw';
   const secret = secretOf(id, 'key');
   assert.equal(tokenOf(secret, 'key'), id);

@@ -8,7 +8,7 @@ export const CLIENT_METRICS_SETTINGS: readonly SettingDefinition[] = [
     default: '300000',
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: 'How often, in ms, a client pushes its metrics: from 100 to 3600000.',
+    documentation: 'How often a client pushes its metrics, in ms. The range is 100 to 3600000.',
   },
   {
     name: 'match',
@@ -17,7 +17,7 @@ export const CLIENT_METRICS_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'cluster-wide',
     documentation:
-      'Which clients are asked: a list of `selector=regular expression`, all of which must match in full. Selectors are client_instance_id, client_id, client_software_name, client_software_version, client_source_address and client_source_port. Empty: all clients.',
+      'Selects the clients, as a list of `selector=regular expression`. Every expression must match ' + 'its entire value. The selectors are client_instance_id, client_id, client_software_name, ' + 'client_software_version, client_source_address and client_source_port. An empty list matches ' + 'all clients.',
   },
   {
     name: 'metrics',
@@ -25,6 +25,6 @@ export const CLIENT_METRICS_SETTINGS: readonly SettingDefinition[] = [
     default: '',
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: 'Prefixes of the names of the metrics that clients push. `*`: all of them. Empty: none.',
+    documentation: 'The name prefixes of the metrics that clients push. `*` selects all metrics, and an empty ' + 'list selects none.',
   },
 ];

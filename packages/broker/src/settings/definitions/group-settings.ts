@@ -9,7 +9,7 @@ export const GROUP_SETTINGS: readonly SettingDefinition[] = [
     valid: '[0,...]',
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: 'The shortest time in ms between two assignments.',
+    documentation: 'The minimum time between two assignment computations for the group, in ms.',
   },
   {
     name: 'consumer.assignor.offload.enable',
@@ -27,7 +27,7 @@ export const GROUP_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: 'How often, in ms, members of the group heartbeat (KIP-848).',
+    documentation: 'The heartbeat interval of the group\'s members, in ms (KIP-848).',
   },
   {
     name: 'consumer.session.timeout.ms',
@@ -36,7 +36,7 @@ export const GROUP_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: 'A member of the group that is silent for this many ms is removed (KIP-848).',
+    documentation: 'The time after which a member that sends no heartbeat is removed from the group, in ms (KIP-848).',
   },
   {
     name: 'errors.deadletterqueue.copy.record.enable',
@@ -45,7 +45,7 @@ export const GROUP_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'cluster-wide',
     documentation:
-      'Whether key, value and headers of a record go with its dead letter (KIP-1191), or only where it lies.',
+      'Whether a dead letter contains the key, value and headers of the record (KIP-1191). Otherwise ' + 'it contains only the record\'s location.',
   },
   {
     name: 'errors.deadletterqueue.topic.name',
@@ -54,7 +54,7 @@ export const GROUP_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'cluster-wide',
     documentation:
-      'The topic that gets a letter for each record that a share group rejects or was given too often (KIP-1191, Kafka 4.4). Empty: none.',
+      'The dead-letter topic for records that the share group rejects or that reach the delivery ' + 'count limit (KIP-1191, Kafka 4.4). Empty disables dead letters.',
   },
   {
     name: 'share.assignment.interval.ms',
@@ -63,7 +63,7 @@ export const GROUP_SETTINGS: readonly SettingDefinition[] = [
     valid: '[0,...]',
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: 'The shortest time in ms between two assignments.',
+    documentation: 'The minimum time between two assignment computations for the group, in ms.',
   },
   {
     name: 'share.assignor.offload.enable',
@@ -82,7 +82,7 @@ export const GROUP_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'cluster-wide',
     documentation:
-      'Where a share group begins: latest, earliest, or by_duration: and an ISO 8601 duration back.',
+      'Where a share group starts reading a new partition: latest, earliest, or by_duration: ' + 'followed by an ISO 8601 duration before now.',
   },
   {
     name: 'share.delivery.count.limit',
@@ -91,7 +91,7 @@ export const GROUP_SETTINGS: readonly SettingDefinition[] = [
     valid: '[2,...]',
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: 'How often a record is delivered before it is given up.',
+    documentation: 'The maximum number of delivery attempts before a record is archived.',
   },
   {
     name: 'share.heartbeat.interval.ms',
@@ -100,7 +100,7 @@ export const GROUP_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: 'How often, in ms, members of the group heartbeat.',
+    documentation: 'The heartbeat interval of the group\'s members, in ms.',
   },
   {
     name: 'share.isolation.level',
@@ -109,7 +109,7 @@ export const GROUP_SETTINGS: readonly SettingDefinition[] = [
     valid: '[read_committed, read_uncommitted]',
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: 'Whether a share group is given records of open transactions.',
+    documentation: 'Whether the share group receives all records (read_uncommitted), or only committed ' + 'transactional records and non-transactional records (read_committed).',
   },
   {
     name: 'share.partition.max.record.locks',
@@ -118,7 +118,7 @@ export const GROUP_SETTINGS: readonly SettingDefinition[] = [
     valid: '[100,...]',
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: 'Records of one partition that members may have at a time.',
+    documentation: 'The maximum number of in-flight records per share partition.',
   },
   {
     name: 'share.record.lock.duration.ms',
@@ -127,7 +127,7 @@ export const GROUP_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1000,...]',
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: 'How long, in ms, a record stays with a member that says nothing of it.',
+    documentation: 'How long a member may hold an acquired record without acknowledging it, in ms.',
   },
   {
     name: 'share.renew.acknowledge.enable',
@@ -135,7 +135,7 @@ export const GROUP_SETTINGS: readonly SettingDefinition[] = [
     default: 'true',
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: 'Whether members may keep a record for longer by renewing it.',
+    documentation: 'Whether members may extend the acquisition lock of a record by renewing it.',
   },
   {
     name: 'share.session.timeout.ms',
@@ -144,7 +144,7 @@ export const GROUP_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: 'A member of the group that is silent for this many ms is removed.',
+    documentation: 'The time after which a member that sends no heartbeat is removed from the group, in ms.',
   },
   {
     name: 'streams.acceptable.recovery.lag',
@@ -164,7 +164,7 @@ export const GROUP_SETTINGS: readonly SettingDefinition[] = [
     valid: '[0,...]',
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: 'The shortest time, in ms, between two assignments of the group.',
+    documentation: 'The minimum time between two assignment computations for the group, in ms.',
   },
   {
     name: 'streams.assignor.name',
@@ -190,7 +190,7 @@ export const GROUP_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: 'How often, in ms, members of the group heartbeat.',
+    documentation: 'The heartbeat interval of the group\'s members, in ms.',
   },
   {
     name: 'streams.initial.rebalance.delay.ms',
@@ -200,7 +200,7 @@ export const GROUP_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'cluster-wide',
     documentation:
-      'How long, in ms, the first member of the empty group waits for others before it is given tasks.',
+      'How long the coordinator waits for more members to join an empty group before it assigns tasks, in ms.',
   },
   {
     name: 'streams.num.standby.replicas',
@@ -209,7 +209,7 @@ export const GROUP_SETTINGS: readonly SettingDefinition[] = [
     valid: '[0,...]',
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: 'How many other processes follow the state of each task, to take it over.',
+    documentation: 'The number of standby replicas of each stateful task.',
   },
   {
     name: 'streams.num.warmup.replicas',
@@ -237,7 +237,7 @@ export const GROUP_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: 'A member of the group that is silent for this many ms is removed.',
+    documentation: 'The time after which a member that sends no heartbeat is removed from the group, in ms.',
   },
   {
     name: 'streams.task.offset.interval.ms',
@@ -247,6 +247,6 @@ export const GROUP_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'cluster-wide',
     internal: true,
-    documentation: 'How often, in ms, members report their task offsets.',
+    documentation: 'How often members report their task offsets, in ms.',
   },
 ];

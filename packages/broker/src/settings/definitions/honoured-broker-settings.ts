@@ -10,7 +10,7 @@ export const HONOURED_BROKER_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'read-only',
     documentation:
-      'The address that clients of a listener are told for the first broker, where it is not the one it listens on; the other brokers get the ports after it.',
+      'The addresses that clients use to reach the first broker, if they differ from the listeners. ' + 'Additional brokers in the process use the following ports.',
   },
   {
     name: 'allow.everyone.if.no.acl.found',
@@ -20,7 +20,7 @@ export const HONOURED_BROKER_SETTINGS: readonly SettingDefinition[] = [
     internal: true,
     dynamic: 'read-only',
     documentation:
-      'With an authorizer: whether everyone may use a resource that no access rule names. A setting of the authorizer, in Kafka too.',
+      'Whether the authorizer allows all principals to access a resource that has no ACL. As in ' + 'Kafka, this is an authorizer config.',
   },
   {
     name: 'authorizer.class.name',
@@ -30,7 +30,7 @@ export const HONOURED_BROKER_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'read-only',
     documentation:
-      'org.apache.kafka.metadata.authorizer.StandardAuthorizer turns access rules (ACLs) on; empty: everyone may do everything.',
+      'Set it to org.apache.kafka.metadata.authorizer.StandardAuthorizer to enforce ACLs. If it is ' + 'empty, all operations are allowed.',
   },
   {
     name: 'auto.create.topics.enable',
@@ -39,7 +39,7 @@ export const HONOURED_BROKER_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'read-only',
     documentation:
-      'Creates a topic when a client asks for the metadata of one that does not exist and allows it.',
+      'Whether a Metadata request for an unknown topic creates the topic, if the client allows that.',
   },
   {
     name: 'auto.leader.rebalance.enable',
@@ -48,7 +48,7 @@ export const HONOURED_BROKER_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'read-only',
     documentation:
-      'Lets the preferred leader of a partition lead again once it is there, and gives a broker that comes its share of partitions to lead.',
+      'Whether leadership returns to the preferred leader of a partition when it is available, and ' + 'whether a new broker receives a share of the leaderships.',
   },
   {
     name: 'broker.id',
@@ -56,7 +56,7 @@ export const HONOURED_BROKER_SETTINGS: readonly SettingDefinition[] = [
     default: '-1',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'The old name of node.id.',
+    documentation: 'The former name of node.id.',
   },
   {
     name: 'broker.rack',
@@ -64,7 +64,7 @@ export const HONOURED_BROKER_SETTINGS: readonly SettingDefinition[] = [
     default: null,
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'The rack of the brokers of this process, as told to clients.',
+    documentation: 'The rack that the brokers of this process report to clients.',
   },
   {
     name: 'connections.max.idle.ms',
@@ -72,7 +72,7 @@ export const HONOURED_BROKER_SETTINGS: readonly SettingDefinition[] = [
     default: '600000',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'A connection without requests is closed after this many ms; -1: never.',
+    documentation: 'The time after which an idle connection is closed, in ms. -1 disables the timeout.',
   },
   {
     name: 'controller.listener.names',
@@ -80,7 +80,7 @@ export const HONOURED_BROKER_SETTINGS: readonly SettingDefinition[] = [
     default: '',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'Listeners of that name are for the controllers of Kafka and are left out.',
+    documentation: 'The names of Kafka\'s controller listeners. Moldau ignores these listeners.',
   },
   {
     name: 'controller.quota.window.num',
@@ -90,7 +90,7 @@ export const HONOURED_BROKER_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'read-only',
     documentation:
-      'How many windows of controller.quota.window.size.seconds a client without changes of partitions may save up, at its controller_mutation_rate.',
+      'The number of windows of controller.quota.window.size.seconds for which an idle client ' + 'accumulates its controller_mutation_rate as burst.',
   },
   {
     name: 'controller.quota.window.size.seconds',
@@ -99,7 +99,7 @@ export const HONOURED_BROKER_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'The length of a window of controller_mutation_rate.',
+    documentation: 'The length of one window of the controller_mutation_rate quota, in seconds.',
   },
   {
     name: 'default.replication.factor',
@@ -108,7 +108,7 @@ export const HONOURED_BROKER_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'read-only',
     documentation:
-      'Replicas of a partition of a topic whose creator does not say how many; at most the number of brokers is used.',
+      'The replication factor of topics that are created without one. It is capped at the number of brokers.',
   },
   {
     name: 'delete.topic.enable',
@@ -116,7 +116,7 @@ export const HONOURED_BROKER_SETTINGS: readonly SettingDefinition[] = [
     default: 'true',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'Allows DeleteTopics.',
+    documentation: 'Whether DeleteTopics requests are allowed.',
   },
   {
     name: 'fetch.max.bytes',
@@ -126,7 +126,7 @@ export const HONOURED_BROKER_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'read-only',
     documentation:
-      'The most bytes one Fetch answer holds, whatever its client asks for (the first batch always fits).',
+      'The maximum size of a Fetch response, in bytes, regardless of the client\'s limit. The first ' + 'batch is returned even if it is larger.',
   },
   {
     name: 'listener.security.protocol.map',
@@ -135,7 +135,7 @@ export const HONOURED_BROKER_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'read-only',
     documentation:
-      'The protocol of each listener, as NAME:PROTOCOL. PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL.',
+      'The security protocol of each listener, as NAME:PROTOCOL. The protocols are PLAINTEXT, SSL, ' + 'SASL_PLAINTEXT and SASL_SSL.',
   },
   {
     name: 'listeners',
@@ -144,7 +144,7 @@ export const HONOURED_BROKER_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'read-only',
     documentation:
-      'Where the first broker listens, as NAME://host:port, one or several. The --listen flag is stronger, for the first of them; brokers after the first take the next ports.',
+      'The listeners of the first broker, each as NAME://host:port. The --listen flag overrides the ' + 'first listener. Additional brokers in the process use the following ports.',
   },
   {
     name: 'log.dir',
@@ -152,7 +152,7 @@ export const HONOURED_BROKER_SETTINGS: readonly SettingDefinition[] = [
     default: './data',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'Where the data lies, when log.dirs is not set. The --data flag is stronger.',
+    documentation: 'The data directory, if log.dirs is not set. The --data flag overrides it.',
   },
   {
     name: 'log.dirs',
@@ -160,7 +160,7 @@ export const HONOURED_BROKER_SETTINGS: readonly SettingDefinition[] = [
     default: null,
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'Where the data lies: one folder. The --data flag is stronger.',
+    documentation: 'The data directory. Only one is supported. The --data flag overrides it.',
   },
   {
     name: 'max.connections',
@@ -170,7 +170,7 @@ export const HONOURED_BROKER_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'cluster-wide',
     documentation:
-      'Connections to one broker, in all; more are closed at once. Also for one listener: listener.name.NAME.max.connections.',
+      'The maximum number of connections to one broker. Further connections are closed immediately. ' + 'To limit one listener, set listener.name.NAME.max.connections.',
   },
   {
     name: 'max.connections.per.ip',
@@ -179,7 +179,7 @@ export const HONOURED_BROKER_SETTINGS: readonly SettingDefinition[] = [
     valid: '[0,...]',
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: 'Connections to one broker from one address; more are closed at once.',
+    documentation: 'The maximum number of connections to one broker from one IP address. Further connections are ' + 'closed immediately.',
   },
   {
     name: 'max.incremental.fetch.session.cache.slots',
@@ -189,7 +189,7 @@ export const HONOURED_BROKER_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'read-only',
     documentation:
-      'Incremental fetch sessions that are kept (KIP-227); beyond them clients fetch without one.',
+      'The maximum number of incremental fetch sessions (KIP-227). Further clients fetch without a session.',
   },
   {
     name: 'max.request.partition.size.limit',
@@ -198,7 +198,7 @@ export const HONOURED_BROKER_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'Partitions in one answer to DescribeTopicPartitions.',
+    documentation: 'The maximum number of partitions in a DescribeTopicPartitions response.',
   },
   {
     name: 'min.insync.replicas',
@@ -208,7 +208,7 @@ export const HONOURED_BROKER_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'cluster-wide',
     documentation:
-      'How many replicas a partition must have for acks=all to succeed. They share their data, so that all are in sync, also while their brokers are away.',
+      'The minimum number of replicas that a partition needs for acks=all to succeed. Replicas share ' + 'their data, so they are always in sync, even while their brokers are unavailable.',
   },
   {
     name: 'node.id',
@@ -217,7 +217,7 @@ export const HONOURED_BROKER_SETTINGS: readonly SettingDefinition[] = [
     valid: '[0,...]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'The id of the first broker of this process; the others count up from it.',
+    documentation: 'The id of the first broker in this process. Additional brokers use the following ids.',
   },
   {
     name: 'num.partitions',
@@ -226,7 +226,7 @@ export const HONOURED_BROKER_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'Partitions of a topic whose creator does not say how many.',
+    documentation: 'The number of partitions of topics that are created without a partition count.',
   },
   {
     name: 'queued.max.request.bytes',
@@ -235,7 +235,7 @@ export const HONOURED_BROKER_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'read-only',
     documentation:
-      'Bytes of requests in the whole process; beyond them no more are read from the sockets. -1: three eighths of moldau.memory.max.bytes.',
+      'The maximum total size of the requests that the process buffers, in bytes. At the limit, the ' + 'broker stops reading from sockets. -1 means three eighths of moldau.memory.max.bytes.',
   },
   {
     name: 'quota.window.num',
@@ -244,7 +244,7 @@ export const HONOURED_BROKER_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'How many windows of quota.window.size.seconds the rates of clients are taken over.',
+    documentation: 'The number of windows of quota.window.size.seconds over which client rates are measured.',
   },
   {
     name: 'quota.window.size.seconds',
@@ -253,7 +253,7 @@ export const HONOURED_BROKER_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'The length of a window that the rates of clients are taken over.',
+    documentation: 'The length of one window for measuring client rates, in seconds.',
   },
   {
     name: 'socket.request.max.bytes',
@@ -262,7 +262,7 @@ export const HONOURED_BROKER_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'The largest request, in bytes. A larger one ends the connection.',
+    documentation: 'The maximum size of a request, in bytes. The broker closes a connection that sends a larger one.',
   },
   {
     name: 'super.users',
@@ -272,7 +272,7 @@ export const HONOURED_BROKER_SETTINGS: readonly SettingDefinition[] = [
     internal: true,
     dynamic: 'read-only',
     documentation:
-      'With an authorizer: who may do everything, as User:name separated by semicolons. A setting of the authorizer, in Kafka too.',
+      'The principals that the authorizer allows to do everything, as User:name separated by ' + 'semicolons. As in Kafka, this is an authorizer config.',
   },
   {
     name: 'telemetry.max.bytes',
@@ -281,7 +281,7 @@ export const HONOURED_BROKER_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'The most bytes of metrics that a client may push in one request, as sent (KIP-714).',
+    documentation: 'The maximum size of the metrics that a client may push in one request, in bytes as sent (KIP-714).',
   },
   {
     name: 'unclean.leader.election.enable',
@@ -289,6 +289,6 @@ export const HONOURED_BROKER_SETTINGS: readonly SettingDefinition[] = [
     default: 'false',
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: 'No replica that lacks acknowledged records exists here, so it makes no difference.',
+    documentation: 'Makes no difference in Moldau, because every replica has all acknowledged records.',
   },
 ];

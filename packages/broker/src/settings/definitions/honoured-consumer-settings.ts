@@ -10,7 +10,7 @@ export const HONOURED_CONSUMER_SETTINGS: readonly SettingDefinition[] = [
     valid: '[0,...]',
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: 'The shortest time, in ms, between two assignments of a consumer group (KIP-848).',
+    documentation: 'The minimum time between two assignment computations for a consumer group, in ms (KIP-848).',
   },
   {
     name: 'group.coordinator.rebalance.protocols',
@@ -29,7 +29,7 @@ export const HONOURED_CONSUMER_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'read-only',
     documentation:
-      'How partitions may be given to the members of consumer groups (KIP-848): uniform, range. The first is the default.',
+      'The server-side assignors of consumer groups (KIP-848): uniform, range. The first is the default.',
   },
   {
     name: 'group.consumer.heartbeat.interval.ms',
@@ -38,7 +38,7 @@ export const HONOURED_CONSUMER_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'How often, in ms, members of consumer groups heartbeat (KIP-848).',
+    documentation: 'The heartbeat interval of consumer group members, in ms (KIP-848).',
   },
   {
     name: 'group.consumer.max.assignment.interval.ms',
@@ -47,7 +47,7 @@ export const HONOURED_CONSUMER_SETTINGS: readonly SettingDefinition[] = [
     valid: '[0,...]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'The most that a group may set for consumer.assignment.interval.ms.',
+    documentation: 'The maximum value of the group config consumer.assignment.interval.ms.',
   },
   {
     name: 'group.consumer.max.heartbeat.interval.ms',
@@ -56,7 +56,7 @@ export const HONOURED_CONSUMER_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'The most that a group may set for consumer.heartbeat.interval.ms.',
+    documentation: 'The maximum value of the group config consumer.heartbeat.interval.ms.',
   },
   {
     name: 'group.consumer.max.session.timeout.ms',
@@ -65,7 +65,7 @@ export const HONOURED_CONSUMER_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'The most that a group may set for consumer.session.timeout.ms.',
+    documentation: 'The maximum value of the group config consumer.session.timeout.ms.',
   },
   {
     name: 'group.consumer.max.size',
@@ -74,7 +74,7 @@ export const HONOURED_CONSUMER_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'Members of one consumer group (KIP-848).',
+    documentation: 'The maximum number of members of a consumer group (KIP-848).',
   },
   {
     name: 'group.consumer.migration.policy',
@@ -84,7 +84,7 @@ export const HONOURED_CONSUMER_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'read-only',
     documentation:
-      'Whether a group with members may change from the classic protocol to that of KIP-848 (upgrade), back (downgrade), both (bidirectional), or not at all (disabled).',
+      'Whether a non-empty group may convert from the classic to the consumer protocol (upgrade), in ' + 'the other direction (downgrade), in both (bidirectional), or not at all (disabled).',
   },
   {
     name: 'group.consumer.min.assignment.interval.ms',
@@ -93,7 +93,7 @@ export const HONOURED_CONSUMER_SETTINGS: readonly SettingDefinition[] = [
     valid: '[0,...]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'The least that a group may set for consumer.assignment.interval.ms.',
+    documentation: 'The minimum value of the group config consumer.assignment.interval.ms.',
   },
   {
     name: 'group.consumer.min.heartbeat.interval.ms',
@@ -102,7 +102,7 @@ export const HONOURED_CONSUMER_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'The least that a group may set for consumer.heartbeat.interval.ms.',
+    documentation: 'The minimum value of the group config consumer.heartbeat.interval.ms.',
   },
   {
     name: 'group.consumer.min.session.timeout.ms',
@@ -111,7 +111,7 @@ export const HONOURED_CONSUMER_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'The least that a group may set for consumer.session.timeout.ms.',
+    documentation: 'The minimum value of the group config consumer.session.timeout.ms.',
   },
   {
     name: 'group.consumer.regex.refresh.interval.ms',
@@ -122,7 +122,7 @@ export const HONOURED_CONSUMER_SETTINGS: readonly SettingDefinition[] = [
     dynamic: 'read-only',
     internal: true,
     documentation:
-      'How often, in ms, the topics that regular expressions of consumer groups match are looked for again, since access rules may have changed.',
+      'How often the regular expression subscriptions of consumer groups are resolved again to apply ' + 'ACL changes, in ms.',
   },
   {
     name: 'group.consumer.session.timeout.ms',
@@ -131,6 +131,6 @@ export const HONOURED_CONSUMER_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'A member of a consumer group that is silent for this many ms is removed (KIP-848).',
+    documentation: 'The time after which a member that sends no heartbeat is removed from a consumer group, in ms (KIP-848).',
   },
 ];

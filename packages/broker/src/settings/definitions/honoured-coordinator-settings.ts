@@ -8,7 +8,7 @@ export const HONOURED_COORDINATOR_SETTINGS: readonly SettingDefinition[] = [
     default: '3000',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'How long, in ms, an empty group waits for more members after the first joined.',
+    documentation: 'How long the coordinator waits for more members to join an empty group before the first ' + 'rebalance, in ms.',
   },
   {
     name: 'group.max.session.timeout.ms',
@@ -16,7 +16,7 @@ export const HONOURED_COORDINATOR_SETTINGS: readonly SettingDefinition[] = [
     default: '1800000',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'The longest session timeout a member may ask for, in ms.',
+    documentation: 'The maximum session timeout that a member may request, in ms.',
   },
   {
     name: 'group.max.size',
@@ -25,7 +25,7 @@ export const HONOURED_COORDINATOR_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'Members of one group.',
+    documentation: 'The maximum number of members of a classic group.',
   },
   {
     name: 'group.min.session.timeout.ms',
@@ -33,7 +33,7 @@ export const HONOURED_COORDINATOR_SETTINGS: readonly SettingDefinition[] = [
     default: '6000',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'The shortest session timeout a member may ask for, in ms.',
+    documentation: 'The minimum session timeout that a member may request, in ms.',
   },
   {
     name: 'offset.metadata.max.bytes',
@@ -41,7 +41,7 @@ export const HONOURED_COORDINATOR_SETTINGS: readonly SettingDefinition[] = [
     default: '4096',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'The longest text committed with an offset.',
+    documentation: 'The maximum size of the metadata of a committed offset.',
   },
   {
     name: 'offsets.retention.check.interval.ms',
@@ -50,7 +50,7 @@ export const HONOURED_COORDINATOR_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'How often, in ms, expired offsets are looked for.',
+    documentation: 'How often the coordinator checks for expired offsets, in ms.',
   },
   {
     name: 'offsets.retention.minutes',
@@ -59,7 +59,7 @@ export const HONOURED_COORDINATOR_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'Committed offsets of an empty group are forgotten after this many minutes.',
+    documentation: 'The time after which the committed offsets of an empty group expire, in minutes.',
   },
   {
     name: 'offsets.topic.num.partitions',
@@ -68,7 +68,7 @@ export const HONOURED_COORDINATOR_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'Partitions of __consumer_offsets, fixed at its creation.',
+    documentation: 'The number of partitions of __consumer_offsets. It applies only when the topic is created.',
   },
   {
     name: 'offsets.topic.replication.factor',
@@ -77,7 +77,7 @@ export const HONOURED_COORDINATOR_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'Replicas of __consumer_offsets; at most the number of brokers is used.',
+    documentation: 'The replication factor of __consumer_offsets. It is capped at the number of brokers.',
   },
   {
     name: 'offsets.topic.segment.bytes',
@@ -86,7 +86,7 @@ export const HONOURED_COORDINATOR_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'Segment size of __consumer_offsets, in bytes.',
+    documentation: 'The segment size of __consumer_offsets, in bytes.',
   },
   {
     name: 'transaction.abort.timed.out.transaction.cleanup.interval.ms',
@@ -95,7 +95,7 @@ export const HONOURED_COORDINATOR_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'How often, in ms, transactions that outlived their time-out are looked for and aborted.',
+    documentation: 'How often the coordinator aborts transactions that have timed out, in ms.',
   },
   {
     name: 'transaction.max.timeout.ms',
@@ -104,7 +104,7 @@ export const HONOURED_COORDINATOR_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'The longest transaction time-out in ms that a producer may ask for.',
+    documentation: 'The maximum transaction timeout that a producer may request, in ms.',
   },
   {
     name: 'transaction.partition.verification.enable',
@@ -113,7 +113,7 @@ export const HONOURED_COORDINATOR_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'cluster-wide',
     documentation:
-      'Whether a partition asks the transaction coordinator before it takes the first batch of a transaction (KIP-890). Without it transactions can hang.',
+      'Whether the partition leader verifies a transaction with its coordinator before it appends ' + 'the first batch (KIP-890). Without verification, transactions can hang.',
   },
   {
     name: 'transaction.remove.expired.transaction.cleanup.interval.ms',
@@ -122,7 +122,7 @@ export const HONOURED_COORDINATOR_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'How often, in ms, transactional ids that are not used any more are looked for.',
+    documentation: 'How often the coordinator removes expired transactional ids, in ms.',
   },
   {
     name: 'transaction.state.log.min.isr',
@@ -132,7 +132,7 @@ export const HONOURED_COORDINATOR_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'read-only',
     documentation:
-      'min.insync.replicas of __transaction_state, fixed at its creation; at most the replicas it gets.',
+      'The min.insync.replicas of __transaction_state. It applies only when the topic is created, ' + 'and is capped at its replication factor.',
   },
   {
     name: 'transaction.state.log.num.partitions',
@@ -141,7 +141,7 @@ export const HONOURED_COORDINATOR_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'Partitions of __transaction_state, fixed at its creation.',
+    documentation: 'The number of partitions of __transaction_state. It applies only when the topic is created.',
   },
   {
     name: 'transaction.state.log.replication.factor',
@@ -150,7 +150,7 @@ export const HONOURED_COORDINATOR_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'Replicas of __transaction_state; at most the number of brokers is used.',
+    documentation: 'The replication factor of __transaction_state. It is capped at the number of brokers.',
   },
   {
     name: 'transaction.state.log.segment.bytes',
@@ -159,7 +159,7 @@ export const HONOURED_COORDINATOR_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'Segment size of __transaction_state, in bytes.',
+    documentation: 'The segment size of __transaction_state, in bytes.',
   },
   {
     name: 'transaction.two.phase.commit.enable',
@@ -168,7 +168,7 @@ export const HONOURED_COORDINATOR_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'read-only',
     documentation:
-      'Whether producers may have transactions that never run out of time, as parts of others (KIP-939).',
+      'Whether producers may take part in an external two-phase commit (KIP-939). Such transactions ' + 'never time out.',
   },
   {
     name: 'transactional.id.expiration.ms',
@@ -177,6 +177,6 @@ export const HONOURED_COORDINATOR_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'A transactional id without a transaction for this many ms is forgotten.',
+    documentation: 'The time after which a transactional id without a transaction expires, in ms.',
   },
 ];

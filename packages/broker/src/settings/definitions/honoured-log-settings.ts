@@ -11,7 +11,7 @@ export const HONOURED_LOG_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'cluster-wide',
     documentation:
-      'compression.gzip.level of topics that do not set it: the level of gzip where the broker compresses; -1: its own default.',
+      'The default gzip level for batches that the broker compresses. -1 uses the codec\'s default.',
   },
   {
     name: 'compression.type',
@@ -21,7 +21,7 @@ export const HONOURED_LOG_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'cluster-wide',
     documentation:
-      'compression.type of topics that do not set it: the codec that batches are kept in; producer: the one they come in.',
+      'The default codec in which topics store batches. producer keeps the codec that the producer used.',
   },
   {
     name: 'compression.zstd.level',
@@ -31,7 +31,7 @@ export const HONOURED_LOG_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'cluster-wide',
     documentation:
-      'compression.zstd.level of topics that do not set it: the level of zstd where the broker compresses.',
+      'The default zstd level for batches that the broker compresses.',
   },
   {
     name: 'log.cleaner.backoff.ms',
@@ -40,7 +40,7 @@ export const HONOURED_LOG_SETTINGS: readonly SettingDefinition[] = [
     valid: '[0,...]',
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: 'How long compaction waits, in ms, when no log is worth compacting.',
+    documentation: 'How long the log cleaner sleeps when no log needs compaction, in ms.',
   },
   {
     name: 'log.cleaner.dedupe.buffer.size',
@@ -49,7 +49,7 @@ export const HONOURED_LOG_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'cluster-wide',
     documentation:
-      'Memory, in bytes, for the keys of one pass of compaction: 24 bytes a key. A log with more keys takes several passes.',
+      'The memory for the keys of one compaction pass, in bytes. Each key takes 24 bytes. A log with ' + 'more keys needs several passes.',
   },
   {
     name: 'log.cleaner.delete.retention.ms',
@@ -58,7 +58,7 @@ export const HONOURED_LOG_SETTINGS: readonly SettingDefinition[] = [
     valid: '[0,...]',
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: 'How long, in ms, compaction keeps the records that delete a key.',
+    documentation: 'How long compaction retains tombstones, in ms.',
   },
   {
     name: 'log.cleaner.enable',
@@ -66,7 +66,7 @@ export const HONOURED_LOG_SETTINGS: readonly SettingDefinition[] = [
     default: 'true',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'Compacts the topics whose cleanup.policy says so.',
+    documentation: 'Whether the log cleaner compacts topics whose cleanup.policy includes compact.',
   },
   {
     name: 'log.cleaner.io.buffer.load.factor',
@@ -75,7 +75,7 @@ export const HONOURED_LOG_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'cluster-wide',
     documentation:
-      'The share of log.cleaner.dedupe.buffer.size that is filled: more lets more keys into a pass, and makes finding them slower.',
+      'The fraction of log.cleaner.dedupe.buffer.size that may be filled. A higher value fits more ' + 'keys into a pass, but makes lookups slower.',
   },
   {
     name: 'log.cleaner.io.max.bytes.per.second',
@@ -83,7 +83,7 @@ export const HONOURED_LOG_SETTINGS: readonly SettingDefinition[] = [
     default: '1.7976931348623157E308',
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: 'The most bytes that compaction reads in a second.',
+    documentation: 'The maximum rate at which the log cleaner reads, in bytes per second.',
   },
   {
     name: 'log.cleaner.max.compaction.lag.ms',
@@ -92,7 +92,7 @@ export const HONOURED_LOG_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: 'The longest, in ms, that a record stays uncompacted.',
+    documentation: 'The maximum time that a record remains uncompacted, in ms.',
   },
   {
     name: 'log.cleaner.min.cleanable.ratio',
@@ -101,7 +101,7 @@ export const HONOURED_LOG_SETTINGS: readonly SettingDefinition[] = [
     valid: '[0,...,1]',
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: 'The share of a log that must be uncompacted before compaction begins.',
+    documentation: 'The fraction of a log that must be uncompacted before the log is compacted.',
   },
   {
     name: 'log.cleaner.min.compaction.lag.ms',
@@ -110,7 +110,7 @@ export const HONOURED_LOG_SETTINGS: readonly SettingDefinition[] = [
     valid: '[0,...]',
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: 'The shortest, in ms, that a record stays uncompacted.',
+    documentation: 'The minimum time that a record remains uncompacted, in ms.',
   },
   {
     name: 'log.cleanup.policy',
@@ -120,7 +120,7 @@ export const HONOURED_LOG_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'cluster-wide',
     documentation:
-      'What happens to old records: delete removes whole segments, compact keeps the last record of each key.',
+      'The default cleanup policy. delete removes old segments, and compact retains the latest ' + 'record of each key.',
   },
   {
     name: 'log.index.interval.bytes',
@@ -129,7 +129,7 @@ export const HONOURED_LOG_SETTINGS: readonly SettingDefinition[] = [
     valid: '[0,...]',
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: "Bytes of records between two entries of a segment's offset index.",
+    documentation: 'The number of bytes of records between two entries of the offset index.',
   },
   {
     name: 'log.index.size.max.bytes',
@@ -138,7 +138,7 @@ export const HONOURED_LOG_SETTINGS: readonly SettingDefinition[] = [
     valid: '[4,...]',
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: 'The largest index of a segment, in bytes; a full index ends the segment.',
+    documentation: 'The maximum size of a segment\'s index, in bytes. The segment is rolled when its index is full.',
   },
   {
     name: 'log.message.timestamp.after.max.ms',
@@ -147,7 +147,7 @@ export const HONOURED_LOG_SETTINGS: readonly SettingDefinition[] = [
     valid: '[0,...]',
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: 'How far in the future, in ms, the timestamp of a produced record may lie.',
+    documentation: 'How far the timestamp of a produced record may be ahead of the broker\'s time, in ms.',
   },
   {
     name: 'log.message.timestamp.before.max.ms',
@@ -156,7 +156,7 @@ export const HONOURED_LOG_SETTINGS: readonly SettingDefinition[] = [
     valid: '[0,...]',
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: 'How far in the past, in ms, the timestamp of a produced record may lie.',
+    documentation: 'How far the timestamp of a produced record may be behind the broker\'s time, in ms.',
   },
   {
     name: 'log.message.timestamp.type',
@@ -166,7 +166,7 @@ export const HONOURED_LOG_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'cluster-wide',
     documentation:
-      'Whether records keep the timestamp of the producer (CreateTime) or get the time of the append (LogAppendTime).',
+      'Whether records keep the producer\'s timestamp (CreateTime) or get the broker\'s time (LogAppendTime).',
   },
   {
     name: 'log.retention.bytes',
@@ -175,7 +175,7 @@ export const HONOURED_LOG_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'cluster-wide',
     documentation:
-      'The size of a partition, in bytes, beyond which its oldest segments are removed; -1: no limit.',
+      'The size of a partition above which its oldest segments are deleted, in bytes. -1 means unlimited.',
   },
   {
     name: 'log.retention.check.interval.ms',
@@ -184,7 +184,7 @@ export const HONOURED_LOG_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'How often, in ms, old segments are looked for.',
+    documentation: 'How often the broker checks for segments to delete, in ms.',
   },
   {
     name: 'log.retention.hours',
@@ -192,7 +192,7 @@ export const HONOURED_LOG_SETTINGS: readonly SettingDefinition[] = [
     default: '168',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'Like log.retention.ms, in hours; the weakest of the three.',
+    documentation: 'The retention time in hours. log.retention.minutes and log.retention.ms override it.',
   },
   {
     name: 'log.retention.minutes',
@@ -200,7 +200,7 @@ export const HONOURED_LOG_SETTINGS: readonly SettingDefinition[] = [
     default: null,
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'Like log.retention.ms, in minutes; stronger than log.retention.hours.',
+    documentation: 'The retention time in minutes. It overrides log.retention.hours, and log.retention.ms overrides it.',
   },
   {
     name: 'log.retention.ms',
@@ -208,7 +208,7 @@ export const HONOURED_LOG_SETTINGS: readonly SettingDefinition[] = [
     default: null,
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: 'The age in ms at which segments are removed; -1: never.',
+    documentation: 'The age at which segments are deleted, in ms. -1 means unlimited.',
   },
   {
     name: 'log.roll.hours',
@@ -217,7 +217,7 @@ export const HONOURED_LOG_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'Like log.roll.ms, in hours.',
+    documentation: 'The segment roll time in hours. log.roll.ms overrides it.',
   },
   {
     name: 'log.roll.jitter.hours',
@@ -226,7 +226,7 @@ export const HONOURED_LOG_SETTINGS: readonly SettingDefinition[] = [
     valid: '[0,...]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'Like log.roll.jitter.ms, in hours.',
+    documentation: 'The segment roll jitter in hours. log.roll.jitter.ms overrides it.',
   },
   {
     name: 'log.roll.jitter.ms',
@@ -235,7 +235,7 @@ export const HONOURED_LOG_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'cluster-wide',
     documentation:
-      'The most that log.roll.ms is shortened at random, in ms, so that segments do not all end at once.',
+      'The maximum random time subtracted from log.roll.ms, in ms, so that segments do not all roll together.',
   },
   {
     name: 'log.roll.ms',
@@ -243,7 +243,7 @@ export const HONOURED_LOG_SETTINGS: readonly SettingDefinition[] = [
     default: null,
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: 'The age in ms at which a segment ends and another begins.',
+    documentation: 'The age at which the active segment is rolled, in ms.',
   },
   {
     name: 'log.segment.bytes',
@@ -252,7 +252,7 @@ export const HONOURED_LOG_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1048576,...]',
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: 'The size in bytes at which a segment ends and another begins.',
+    documentation: 'The size at which the active segment is rolled, in bytes.',
   },
   {
     name: 'log.segment.delete.delay.ms',
@@ -261,7 +261,7 @@ export const HONOURED_LOG_SETTINGS: readonly SettingDefinition[] = [
     valid: '[0,...]',
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: 'How long, in ms, the files of a removed segment are kept.',
+    documentation: 'How long the files of a deleted segment remain on disk, in ms.',
   },
   {
     name: 'max.decompressed.message.bytes',
@@ -280,7 +280,7 @@ export const HONOURED_LOG_SETTINGS: readonly SettingDefinition[] = [
     valid: '[0,...]',
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: 'The largest record batch that is taken, in bytes, after compression.',
+    documentation: 'The maximum size of a record batch after compression, in bytes.',
   },
   {
     name: 'producer.id.expiration.check.interval.ms',
@@ -290,7 +290,7 @@ export const HONOURED_LOG_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'read-only',
     internal: true,
-    documentation: 'How often, in ms, expired producers are looked for.',
+    documentation: 'How often the broker removes expired producer ids, in ms.',
   },
   {
     name: 'producer.id.expiration.ms',
@@ -299,6 +299,6 @@ export const HONOURED_LOG_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: 'An idempotent producer that wrote nothing for this many ms is forgotten.',
+    documentation: 'The time after which the state of an inactive idempotent producer expires, in ms.',
   },
 ];

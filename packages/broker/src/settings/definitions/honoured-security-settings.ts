@@ -19,7 +19,7 @@ export const HONOURED_SECURITY_SETTINGS: readonly SettingDefinition[] = [
     valid: '[0,...]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'How long somebody who could not log in waits for his answer.',
+    documentation: 'The delay before the broker responds to a failed authentication, in ms.',
   },
   {
     name: 'connections.max.reauth.ms',
@@ -28,7 +28,7 @@ export const HONOURED_SECURITY_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'read-only',
     documentation:
-      'A login lasts so long; clients of today log in anew before, on the same connection (KIP-368). 0: as long as the connection. For a listener, and for one mechanism there.',
+      'The lifetime of a SASL session, in ms. Clients that support KIP-368 reauthenticate on the ' + 'same connection before it expires. 0 means unlimited. It can be set per listener and per ' + 'mechanism.',
   },
   {
     name: 'delegation.token.expiry.time.ms',
@@ -37,7 +37,7 @@ export const HONOURED_SECURITY_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'A delegation token has to be renewed so often, or it ends.',
+    documentation: 'The time after which a delegation token expires unless it is renewed, in ms.',
   },
   {
     name: 'delegation.token.max.lifetime.ms',
@@ -46,7 +46,7 @@ export const HONOURED_SECURITY_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'How long a delegation token lasts at most, however often it is renewed.',
+    documentation: 'The maximum lifetime of a delegation token, regardless of renewals, in ms.',
   },
   {
     name: 'delegation.token.secret.key',
@@ -55,7 +55,7 @@ export const HONOURED_SECURITY_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'read-only',
     documentation:
-      'What the secrets of delegation tokens are made with, the same for all brokers. Without it there are no tokens; another one ends all that there are.',
+      'The key from which delegation token secrets are derived. It must be the same on all brokers. ' + 'If it is not set, delegation tokens are disabled. Changing it invalidates all tokens.',
   },
   {
     name: 'inter.broker.listener.name',
@@ -64,7 +64,7 @@ export const HONOURED_SECURITY_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'read-only',
     documentation:
-      'The listener by which brokers reach each other; without it, one of security.inter.broker.protocol, or the first.',
+      'The listener for requests between brokers. Default: the first listener that uses ' + 'security.inter.broker.protocol, or else the first listener.',
   },
   {
     name: 'max.connection.creation.rate',
@@ -74,7 +74,7 @@ export const HONOURED_SECURITY_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'cluster-wide',
     documentation:
-      'New connections of a broker in a second; more wait before they are served. Also for one listener.',
+      'The maximum number of new connections per second on one broker. Further connections are ' + 'delayed. It can also be set per listener.',
   },
   {
     name: 'max.connections.per.ip.overrides',
@@ -83,7 +83,7 @@ export const HONOURED_SECURITY_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'cluster-wide',
     documentation:
-      'max.connections.per.ip for single addresses, as address:number, separated by commas. Addresses, not names.',
+      'Overrides max.connections.per.ip for individual IP addresses, as comma-separated ' + 'address:number pairs. Host names are not supported.',
   },
   {
     name: 'sasl.enabled.mechanisms',
@@ -92,7 +92,7 @@ export const HONOURED_SECURITY_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'per-broker',
     documentation:
-      'How clients may log in at a listener whose protocol begins with SASL_: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER. This broker has no GSSAPI (Kerberos), so it has to be set.',
+      'The SASL mechanisms of SASL_PLAINTEXT and SASL_SSL listeners: PLAIN, SCRAM-SHA-256, ' + 'SCRAM-SHA-512, OAUTHBEARER. It must be set, because the default, GSSAPI (Kerberos), is not ' + 'supported.',
   },
   {
     name: 'sasl.jaas.config',
@@ -101,7 +101,7 @@ export const HONOURED_SECURITY_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'per-broker',
     documentation:
-      'Users and passwords for PLAIN, as user_NAME="PASSWORD" of the PlainLoginModule. Without them, users that were made for SCRAM log in by PLAIN, too.',
+      'The users and passwords for PLAIN, as user_NAME="PASSWORD" options of PlainLoginModule. If ' + 'there are none, PLAIN authenticates the stored SCRAM users.',
   },
   {
     name: 'sasl.oauthbearer.allow.unverified.audience',
@@ -127,7 +127,7 @@ export const HONOURED_SECURITY_SETTINGS: readonly SettingDefinition[] = [
     default: '30',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'How far the clock of whoever signs tokens may be from that of the broker.',
+    documentation: 'The allowed difference between the clocks of the JWT issuer and the broker, in seconds.',
   },
   {
     name: 'sasl.oauthbearer.expected.audience',
@@ -135,7 +135,7 @@ export const HONOURED_SECURITY_SETTINGS: readonly SettingDefinition[] = [
     default: '',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'For whom a token of OAUTHBEARER has to be made; one of these is enough.',
+    documentation: 'The accepted audiences. A JWT must have at least one of them.',
   },
   {
     name: 'sasl.oauthbearer.expected.issuer',
@@ -143,7 +143,7 @@ export const HONOURED_SECURITY_SETTINGS: readonly SettingDefinition[] = [
     default: null,
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'Who has to have made a token of OAUTHBEARER.',
+    documentation: 'The issuer that a JWT must have.',
   },
   {
     name: 'sasl.oauthbearer.jwks.endpoint.refresh.ms',
@@ -151,7 +151,7 @@ export const HONOURED_SECURITY_SETTINGS: readonly SettingDefinition[] = [
     default: '3600000',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'How often the keys that sign tokens are read.',
+    documentation: 'How often the JWKS is reloaded, in ms.',
   },
   {
     name: 'sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms',
@@ -159,7 +159,7 @@ export const HONOURED_SECURITY_SETTINGS: readonly SettingDefinition[] = [
     default: '10000',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'They are read at most so often, whatever tokens come.',
+    documentation: 'The minimum time between two reloads of the JWKS, in ms, regardless of the JWTs that clients send.',
   },
   {
     name: 'sasl.oauthbearer.jwks.endpoint.url',
@@ -168,7 +168,7 @@ export const HONOURED_SECURITY_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'read-only',
     documentation:
-      'Where the keys that sign tokens are published (JWKS), as https:// or file://. OAUTHBEARER needs it: tokens that nobody has signed are not taken.',
+      'The https:// or file:// URL of the JWKS that holds the signing keys. OAUTHBEARER requires it, ' + 'because unsigned JWTs are rejected.',
   },
   {
     name: 'sasl.oauthbearer.sub.claim.name',
@@ -176,7 +176,7 @@ export const HONOURED_SECURITY_SETTINGS: readonly SettingDefinition[] = [
     default: 'sub',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'What of a token names the user.',
+    documentation: 'The JWT claim that holds the principal name.',
   },
   {
     name: 'sasl.server.max.receive.size',
@@ -184,7 +184,7 @@ export const HONOURED_SECURITY_SETTINGS: readonly SettingDefinition[] = [
     default: '524288',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'The largest request of a client that has not logged in, in bytes.',
+    documentation: 'The maximum size of a request before the client has authenticated, in bytes.',
   },
   {
     name: 'security.inter.broker.protocol',
@@ -194,6 +194,6 @@ export const HONOURED_SECURITY_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'read-only',
     documentation:
-      'Without inter.broker.listener.name: the protocol of the listener by which brokers reach each other.',
+      'The security protocol that selects the inter-broker listener if inter.broker.listener.name is not set.',
   },
 ];

@@ -9,7 +9,7 @@ export const HONOURED_SHARE_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'cluster-wide',
     documentation:
-      'Whether the topic for dead letters that a share group names is made when it is missing (KIP-1191).',
+      'Whether the dead-letter topic of a share group is created if it does not exist (KIP-1191).',
   },
   {
     name: 'errors.deadletterqueue.topic.name.prefix',
@@ -17,7 +17,7 @@ export const HONOURED_SHARE_SETTINGS: readonly SettingDefinition[] = [
     default: 'dlq.',
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: 'What the names of topics for dead letters begin with (KIP-1191).',
+    documentation: 'The prefix that the names of dead-letter topics must have (KIP-1191).',
   },
   {
     name: 'group.share.assignment.interval.ms',
@@ -26,7 +26,7 @@ export const HONOURED_SHARE_SETTINGS: readonly SettingDefinition[] = [
     valid: '[0,...]',
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: 'The shortest time, in ms, between two assignments of a share group.',
+    documentation: 'The minimum time between two assignment computations for a share group, in ms.',
   },
   {
     name: 'group.share.delivery.count.limit',
@@ -35,7 +35,7 @@ export const HONOURED_SHARE_SETTINGS: readonly SettingDefinition[] = [
     valid: '[2,...,10]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'How often a record is delivered to members of a share group before it is given up.',
+    documentation: 'The maximum number of delivery attempts before a share group archives a record.',
   },
   {
     name: 'group.share.heartbeat.interval.ms',
@@ -44,7 +44,7 @@ export const HONOURED_SHARE_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'How often, in ms, members of share groups heartbeat (KIP-932).',
+    documentation: 'The heartbeat interval of share group members, in ms (KIP-932).',
   },
   {
     name: 'group.share.max.assignment.interval.ms',
@@ -53,7 +53,7 @@ export const HONOURED_SHARE_SETTINGS: readonly SettingDefinition[] = [
     valid: '[0,...]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'The most that a group may set for share.assignment.interval.ms.',
+    documentation: 'The maximum value of the group config share.assignment.interval.ms.',
   },
   {
     name: 'group.share.max.delivery.count.limit',
@@ -62,7 +62,7 @@ export const HONOURED_SHARE_SETTINGS: readonly SettingDefinition[] = [
     valid: '[5,...,25]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'The most that a group may set for share.delivery.count.limit.',
+    documentation: 'The maximum value of the group config share.delivery.count.limit.',
   },
   {
     name: 'group.share.max.heartbeat.interval.ms',
@@ -71,7 +71,7 @@ export const HONOURED_SHARE_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'The most that a group may set for share.heartbeat.interval.ms.',
+    documentation: 'The maximum value of the group config share.heartbeat.interval.ms.',
   },
   {
     name: 'group.share.max.partition.max.record.locks',
@@ -80,7 +80,7 @@ export const HONOURED_SHARE_SETTINGS: readonly SettingDefinition[] = [
     valid: '[2000,...,10000]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'The most that a group may set for share.partition.max.record.locks.',
+    documentation: 'The maximum value of the group config share.partition.max.record.locks.',
   },
   {
     name: 'group.share.max.record.lock.duration.ms',
@@ -89,7 +89,7 @@ export const HONOURED_SHARE_SETTINGS: readonly SettingDefinition[] = [
     valid: '[30000,...,3600000]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'The most that a group may set for share.record.lock.duration.ms.',
+    documentation: 'The maximum value of the group config share.record.lock.duration.ms.',
   },
   {
     name: 'group.share.max.session.timeout.ms',
@@ -98,7 +98,7 @@ export const HONOURED_SHARE_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'The most that a group may set for share.session.timeout.ms.',
+    documentation: 'The maximum value of the group config share.session.timeout.ms.',
   },
   {
     name: 'group.share.max.share.sessions',
@@ -107,7 +107,7 @@ export const HONOURED_SHARE_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'Share sessions of one broker: one for each member that reads there.',
+    documentation: 'The maximum number of share sessions on one broker. Each member that fetches from the broker has one.',
   },
   {
     name: 'group.share.max.size',
@@ -116,7 +116,7 @@ export const HONOURED_SHARE_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...,1000]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'Members of one share group.',
+    documentation: 'The maximum number of members of a share group.',
   },
   {
     name: 'group.share.min.assignment.interval.ms',
@@ -125,7 +125,7 @@ export const HONOURED_SHARE_SETTINGS: readonly SettingDefinition[] = [
     valid: '[0,...]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'The least that a group may set for share.assignment.interval.ms.',
+    documentation: 'The minimum value of the group config share.assignment.interval.ms.',
   },
   {
     name: 'group.share.min.delivery.count.limit',
@@ -134,7 +134,7 @@ export const HONOURED_SHARE_SETTINGS: readonly SettingDefinition[] = [
     valid: '[2,...,5]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'The least that a group may set for share.delivery.count.limit.',
+    documentation: 'The minimum value of the group config share.delivery.count.limit.',
   },
   {
     name: 'group.share.min.heartbeat.interval.ms',
@@ -143,7 +143,7 @@ export const HONOURED_SHARE_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'The least that a group may set for share.heartbeat.interval.ms.',
+    documentation: 'The minimum value of the group config share.heartbeat.interval.ms.',
   },
   {
     name: 'group.share.min.partition.max.record.locks',
@@ -152,7 +152,7 @@ export const HONOURED_SHARE_SETTINGS: readonly SettingDefinition[] = [
     valid: '[100,...,2000]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'The least that a group may set for share.partition.max.record.locks.',
+    documentation: 'The minimum value of the group config share.partition.max.record.locks.',
   },
   {
     name: 'group.share.min.record.lock.duration.ms',
@@ -161,7 +161,7 @@ export const HONOURED_SHARE_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1000,...,30000]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'The least that a group may set for share.record.lock.duration.ms.',
+    documentation: 'The minimum value of the group config share.record.lock.duration.ms.',
   },
   {
     name: 'group.share.min.session.timeout.ms',
@@ -170,7 +170,7 @@ export const HONOURED_SHARE_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'The least that a group may set for share.session.timeout.ms.',
+    documentation: 'The minimum value of the group config share.session.timeout.ms.',
   },
   {
     name: 'group.share.partition.max.record.locks',
@@ -179,7 +179,7 @@ export const HONOURED_SHARE_SETTINGS: readonly SettingDefinition[] = [
     valid: '[100,...,10000]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'Records of one partition that members of a share group may have at a time.',
+    documentation: 'The maximum number of in-flight records per share partition.',
   },
   {
     name: 'group.share.record.lock.duration.ms',
@@ -188,7 +188,7 @@ export const HONOURED_SHARE_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1000,...,3600000]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'How long, in ms, a record stays with a member of a share group that says nothing of it.',
+    documentation: 'How long a share group member may hold an acquired record without acknowledging it, in ms.',
   },
   {
     name: 'group.share.session.timeout.ms',
@@ -197,7 +197,7 @@ export const HONOURED_SHARE_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'A member of a share group that is silent for this many ms is removed.',
+    documentation: 'The time after which a member that sends no heartbeat is removed from a share group, in ms.',
   },
   {
     name: 'share.coordinator.snapshot.update.records.per.snapshot',
@@ -207,7 +207,7 @@ export const HONOURED_SHARE_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'read-only',
     documentation:
-      'So many changes of a share partition are stored by themselves before all of its state is.',
+      'The number of update records that the share coordinator writes for a share partition between ' + 'two snapshots.',
   },
   {
     name: 'share.coordinator.state.topic.min.isr',
@@ -217,7 +217,7 @@ export const HONOURED_SHARE_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'read-only',
     documentation:
-      'min.insync.replicas of __share_group_state, fixed at its creation; at most the replicas it gets.',
+      'The min.insync.replicas of __share_group_state. It applies only when the topic is created, ' + 'and is capped at its replication factor.',
   },
   {
     name: 'share.coordinator.state.topic.num.partitions',
@@ -226,7 +226,7 @@ export const HONOURED_SHARE_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'Partitions of __share_group_state, fixed at its creation.',
+    documentation: 'The number of partitions of __share_group_state. It applies only when the topic is created.',
   },
   {
     name: 'share.coordinator.state.topic.prune.interval.ms',
@@ -236,7 +236,7 @@ export const HONOURED_SHARE_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'read-only',
     internal: true,
-    documentation: 'How often, in ms, what is out of date is deleted from __share_group_state.',
+    documentation: 'How often obsolete records are deleted from __share_group_state, in ms.',
   },
   {
     name: 'share.coordinator.state.topic.replication.factor',
@@ -245,7 +245,7 @@ export const HONOURED_SHARE_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'Replicas of __share_group_state; at most the number of brokers is used.',
+    documentation: 'The replication factor of __share_group_state. It is capped at the number of brokers.',
   },
   {
     name: 'share.coordinator.state.topic.segment.bytes',
@@ -254,6 +254,6 @@ export const HONOURED_SHARE_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'read-only',
-    documentation: 'Segment size of __share_group_state, in bytes.',
+    documentation: 'The segment size of __share_group_state, in bytes.',
   },
 ];

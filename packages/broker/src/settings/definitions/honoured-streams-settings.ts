@@ -18,8 +18,8 @@ const row = (
   documentation,
 });
 
-const most = (name: string): string => `The most that a group may set for streams.${name}.`;
-const least = (name: string): string => `The least that a group may set for streams.${name}.`;
+const most = (name: string): string => `The maximum value of the group config streams.${name}.`;
+const least = (name: string): string => `The minimum value of the group config streams.${name}.`;
 
 export const HONOURED_STREAMS_SETTINGS: readonly SettingDefinition[] = [
   {
@@ -67,7 +67,7 @@ export const HONOURED_STREAMS_SETTINGS: readonly SettingDefinition[] = [
       'task.offset.interval.ms',
       60_000,
       '[1,...]',
-      'How often, in ms, members of streams groups report their task offsets.',
+      'How often streams group members report their task offsets, in ms.',
     ),
     internal: true,
   },
@@ -75,25 +75,25 @@ export const HONOURED_STREAMS_SETTINGS: readonly SettingDefinition[] = [
     'assignment.interval.ms',
     1000,
     '[0,...]',
-    'The shortest time, in ms, between two assignments of a streams group.',
+    'The minimum time between two assignment computations for a streams group, in ms.',
     'cluster-wide',
   ),
   row(
     'heartbeat.interval.ms',
     5000,
     '[1,...]',
-    'How often, in ms, members of streams groups heartbeat (KIP-1071).',
+    'The heartbeat interval of streams group members, in ms (KIP-1071).',
   ),
   row(
     'initial.rebalance.delay.ms',
     3000,
     '[0,...]',
-    'How long, in ms, the first member of an empty streams group waits for others before it is given tasks.',
+    'How long the coordinator waits for more members to join an empty streams group before it ' + 'assigns tasks, in ms.',
   ),
   row('max.assignment.interval.ms', 15_000, '[0,...]', most('assignment.interval.ms')),
   row('max.heartbeat.interval.ms', 15_000, '[1,...]', most('heartbeat.interval.ms')),
   row('max.session.timeout.ms', 60_000, '[1,...]', most('session.timeout.ms')),
-  row('max.size', 2_147_483_647, '[1,...]', 'Members of one streams group.'),
+  row('max.size', 2_147_483_647, '[1,...]', 'The maximum number of members of a streams group.'),
   row('max.standby.replicas', 2, '[0,...]', most('num.standby.replicas')),
   row('min.assignment.interval.ms', 0, '[0,...]', least('assignment.interval.ms')),
   row('min.heartbeat.interval.ms', 5000, '[1,...]', least('heartbeat.interval.ms')),
@@ -102,12 +102,12 @@ export const HONOURED_STREAMS_SETTINGS: readonly SettingDefinition[] = [
     'num.standby.replicas',
     0,
     '[0,...]',
-    'How many other processes follow the state of each task of a streams group, to take it over.',
+    'The number of standby replicas of each stateful task of a streams group.',
   ),
   row(
     'session.timeout.ms',
     45_000,
     '[1,...]',
-    'A member of a streams group that is silent for this many ms is removed.',
+    'The time after which a member that sends no heartbeat is removed from a streams group, in ms.',
   ),
 ];

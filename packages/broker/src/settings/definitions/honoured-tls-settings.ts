@@ -9,7 +9,7 @@ export const HONOURED_TLS_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'per-broker',
     documentation:
-      'The ciphers of a listener, by their names in TLS, the one wanted most first; empty: AES with 128 bits, then what else the system has.',
+      'The cipher suites of a listener, by their standard names and in order of preference. If it is ' + 'empty, AES-128 is preferred, followed by the platform\'s other suites.',
   },
   {
     name: 'ssl.client.auth',
@@ -19,7 +19,7 @@ export const HONOURED_TLS_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'per-broker',
     documentation:
-      'Whether clients of a listener are asked for a certificate, and whether they have to have one. A listener that asks for a login heeds it only if it is set for that listener alone, as in Kafka.',
+      'Whether a listener requests or requires client certificates. As in Kafka, a SASL_SSL listener ' + 'uses this config only if it is set with the listener\'s prefix.',
   },
   {
     name: 'ssl.enabled.protocols',
@@ -27,7 +27,7 @@ export const HONOURED_TLS_SETTINGS: readonly SettingDefinition[] = [
     default: 'TLSv1.2,TLSv1.3',
     honoured: true,
     dynamic: 'per-broker',
-    documentation: 'The versions of TLS of a listener: TLSv1.2, TLSv1.3.',
+    documentation: 'The TLS versions of a listener: TLSv1.2, TLSv1.3.',
   },
   {
     name: 'ssl.key.password',
@@ -35,7 +35,7 @@ export const HONOURED_TLS_SETTINGS: readonly SettingDefinition[] = [
     default: null,
     honoured: true,
     dynamic: 'per-broker',
-    documentation: 'Opens the key of a listener, where that is encrypted.',
+    documentation: 'The password of the private key, if it is encrypted.',
   },
   {
     name: 'ssl.keystore.certificate.chain',
@@ -43,7 +43,7 @@ export const HONOURED_TLS_SETTINGS: readonly SettingDefinition[] = [
     default: null,
     honoured: true,
     dynamic: 'per-broker',
-    documentation: 'The certificates of a listener as PEM text, its own first; with ssl.keystore.key.',
+    documentation: 'The certificate chain in PEM format, starting with the listener\'s certificate. Use it with ' + 'ssl.keystore.key.',
   },
   {
     name: 'ssl.keystore.key',
@@ -51,7 +51,7 @@ export const HONOURED_TLS_SETTINGS: readonly SettingDefinition[] = [
     default: null,
     honoured: true,
     dynamic: 'per-broker',
-    documentation: 'The key of a listener as PEM text.',
+    documentation: 'The private key in PEM format.',
   },
   {
     name: 'ssl.keystore.location',
@@ -60,7 +60,7 @@ export const HONOURED_TLS_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'per-broker',
     documentation:
-      'A file with the key and the certificates of a listener: PEM, PKCS12, JKS. It is read again when it has changed.',
+      'A PEM, PKCS12 or JKS file with the private key and the certificate chain. It is reloaded when ' + 'it changes.',
   },
   {
     name: 'ssl.keystore.password',
@@ -68,7 +68,7 @@ export const HONOURED_TLS_SETTINGS: readonly SettingDefinition[] = [
     default: null,
     honoured: true,
     dynamic: 'per-broker',
-    documentation: 'Opens the file of ssl.keystore.location, where that is encrypted.',
+    documentation: 'The password of the keystore file, if it is encrypted.',
   },
   {
     name: 'ssl.keystore.type',
@@ -76,7 +76,7 @@ export const HONOURED_TLS_SETTINGS: readonly SettingDefinition[] = [
     default: 'JKS',
     honoured: true,
     dynamic: 'per-broker',
-    documentation: 'PEM, PKCS12 or JKS. What is in the file decides.',
+    documentation: 'The format of the keystore: PEM, PKCS12 or JKS. The actual format is detected from the content.',
   },
   {
     name: 'ssl.principal.mapping.rules',
@@ -85,7 +85,7 @@ export const HONOURED_TLS_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'read-only',
     documentation:
-      'Which user the name in a client certificate stands for: RULE:pattern/replacement/, then L or U for small or capital letters; the first that fits, and DEFAULT for the whole name.',
+      'The rules that map the distinguished name of a client certificate to a principal name. A rule ' + 'is RULE:pattern/replacement/, optionally followed by L or U for lower or upper case. The ' + 'first matching rule applies. DEFAULT uses the full name.',
   },
   {
     name: 'ssl.truststore.certificates',
@@ -93,7 +93,7 @@ export const HONOURED_TLS_SETTINGS: readonly SettingDefinition[] = [
     default: null,
     honoured: true,
     dynamic: 'per-broker',
-    documentation: 'The authorities whose client certificates are trusted, as PEM text.',
+    documentation: 'The CA certificates that client certificates are verified against, in PEM format.',
   },
   {
     name: 'ssl.truststore.location',
@@ -102,7 +102,7 @@ export const HONOURED_TLS_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'per-broker',
     documentation:
-      'The same as a file. It is read again when it has changed. Without both, those that the system trusts.',
+      'A file with the CA certificates that client certificates are verified against. It is reloaded ' + 'when it changes. If neither this nor ssl.truststore.certificates is set, the system\'s CAs are ' + 'used.',
   },
   {
     name: 'ssl.truststore.password',
@@ -110,7 +110,7 @@ export const HONOURED_TLS_SETTINGS: readonly SettingDefinition[] = [
     default: null,
     honoured: true,
     dynamic: 'per-broker',
-    documentation: 'Opens the file of ssl.truststore.location; PEM needs none.',
+    documentation: 'The password of the truststore file. A PEM file needs none.',
   },
   {
     name: 'ssl.truststore.type',
@@ -118,6 +118,6 @@ export const HONOURED_TLS_SETTINGS: readonly SettingDefinition[] = [
     default: 'JKS',
     honoured: true,
     dynamic: 'per-broker',
-    documentation: 'PEM, PKCS12 or JKS. What is in the file decides.',
+    documentation: 'The format of the truststore: PEM, PKCS12 or JKS. The actual format is detected from the content.',
   },
 ];

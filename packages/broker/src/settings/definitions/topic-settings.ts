@@ -10,7 +10,7 @@ export const TOPIC_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'cluster-wide',
     documentation:
-      'What happens to old records: delete removes whole segments by age and size, compact keeps the last record of each key.',
+      'The cleanup policy. delete removes old segments by age and size, and compact retains the ' + 'latest record of each key.',
   },
   {
     name: 'compression.gzip.level',
@@ -20,7 +20,7 @@ export const TOPIC_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'cluster-wide',
     documentation:
-      "The level of gzip where batches are compressed by the broker; -1: the codec's own default.",
+      'The gzip level for batches that the broker compresses. -1 uses the codec\'s default.',
   },
   {
     name: 'compression.lz4.level',
@@ -30,7 +30,7 @@ export const TOPIC_SETTINGS: readonly SettingDefinition[] = [
     honoured: false,
     dynamic: 'cluster-wide',
     documentation:
-      'The level of LZ4 where batches are compressed by the broker. Without effect: the library used has no levels.',
+      'The LZ4 level for batches that the broker compresses. Moldau\'s LZ4 library has no levels.',
   },
   {
     name: 'compression.type',
@@ -40,7 +40,7 @@ export const TOPIC_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'cluster-wide',
     documentation:
-      'The codec that the topic keeps its batches in; producer: the one they come in. The broker recompresses batches that come in another.',
+      'The codec in which the topic stores batches. The broker recompresses batches that use another ' + 'codec. producer keeps the codec that the producer used.',
   },
   {
     name: 'compression.zstd.level',
@@ -49,7 +49,7 @@ export const TOPIC_SETTINGS: readonly SettingDefinition[] = [
     valid: '[-131072,...,22]',
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: 'The level of zstd where batches are compressed by the broker.',
+    documentation: 'The zstd level for batches that the broker compresses.',
   },
   {
     name: 'delete.retention.ms',
@@ -58,7 +58,7 @@ export const TOPIC_SETTINGS: readonly SettingDefinition[] = [
     valid: '[0,...]',
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: 'How long, in ms, compaction keeps the records that delete a key.',
+    documentation: 'How long compaction retains tombstones, in ms.',
   },
   {
     name: 'errors.deadletterqueue.group.enable',
@@ -66,7 +66,7 @@ export const TOPIC_SETTINGS: readonly SettingDefinition[] = [
     default: 'false',
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: 'Whether share groups may name the topic as the one for their dead letters (KIP-1191).',
+    documentation: 'Whether share groups may use this topic as their dead-letter topic (KIP-1191).',
   },
   {
     name: 'file.delete.delay.ms',
@@ -75,7 +75,7 @@ export const TOPIC_SETTINGS: readonly SettingDefinition[] = [
     valid: '[0,...]',
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: 'How long, in ms, the files of a removed segment are kept.',
+    documentation: 'How long the files of a deleted segment remain on disk, in ms.',
   },
   {
     name: 'flush.messages',
@@ -85,7 +85,7 @@ export const TOPIC_SETTINGS: readonly SettingDefinition[] = [
     honoured: false,
     dynamic: 'cluster-wide',
     documentation:
-      'Kafka syncs after this many records. Here every record is on disk before it is acknowledged.',
+      'Kafka syncs the log after this many records. Moldau makes every record durable before acknowledging it.',
   },
   {
     name: 'flush.ms',
@@ -94,7 +94,7 @@ export const TOPIC_SETTINGS: readonly SettingDefinition[] = [
     valid: '[0,...]',
     honoured: false,
     dynamic: 'cluster-wide',
-    documentation: 'Kafka syncs after this many ms. Here every record is on disk before it is acknowledged.',
+    documentation: 'Kafka syncs the log after this many ms. Moldau makes every record durable before acknowledging it.',
   },
   {
     name: 'follower.replication.throttled.replicas',
@@ -103,7 +103,7 @@ export const TOPIC_SETTINGS: readonly SettingDefinition[] = [
     valid: '[partitionId]:[brokerId],[partitionId]:[brokerId],...',
     honoured: false,
     dynamic: 'cluster-wide',
-    documentation: 'Replicas whose fetching Kafka slows down. Replicas of one process share their data.',
+    documentation: 'The replicas whose replication Kafka throttles on the follower. Moldau\'s replicas share their data.',
   },
   {
     name: 'index.interval.bytes',
@@ -112,7 +112,7 @@ export const TOPIC_SETTINGS: readonly SettingDefinition[] = [
     valid: '[0,...]',
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: "Bytes of records between two entries of a segment's offset index.",
+    documentation: 'The number of bytes of records between two entries of the offset index.',
   },
   {
     name: 'internal.segment.bytes',
@@ -122,7 +122,7 @@ export const TOPIC_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'cluster-wide',
     internal: true,
-    documentation: 'Stronger than segment.bytes, and may be smaller: for tests.',
+    documentation: 'Overrides segment.bytes and allows smaller values. It is intended for tests.',
   },
   {
     name: 'leader.replication.throttled.replicas',
@@ -131,7 +131,7 @@ export const TOPIC_SETTINGS: readonly SettingDefinition[] = [
     valid: '[partitionId]:[brokerId],[partitionId]:[brokerId],...',
     honoured: false,
     dynamic: 'cluster-wide',
-    documentation: 'Replicas that Kafka serves slowly. Replicas of one process share their data.',
+    documentation: 'The replicas whose replication Kafka throttles on the leader. Moldau\'s replicas share their data.',
   },
   {
     name: 'local.retention.bytes',
@@ -140,7 +140,7 @@ export const TOPIC_SETTINGS: readonly SettingDefinition[] = [
     valid: '[-2,...]',
     honoured: false,
     dynamic: 'cluster-wide',
-    documentation: 'Bytes of a partition that stay local with tiered storage; -2: as retention.bytes.',
+    documentation: 'The size of a partition that tiered storage retains locally, in bytes. -2 uses retention.bytes.',
   },
   {
     name: 'local.retention.ms',
@@ -149,7 +149,7 @@ export const TOPIC_SETTINGS: readonly SettingDefinition[] = [
     valid: '[-2,...]',
     honoured: false,
     dynamic: 'cluster-wide',
-    documentation: 'How long, in ms, records stay local with tiered storage; -2: as retention.ms.',
+    documentation: 'How long tiered storage retains records locally, in ms. -2 uses retention.ms.',
   },
   {
     name: 'max.compaction.lag.ms',
@@ -158,7 +158,7 @@ export const TOPIC_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: 'The longest, in ms, that a record stays uncompacted.',
+    documentation: 'The maximum time that a record remains uncompacted, in ms.',
   },
   {
     name: 'max.decompressed.message.bytes',
@@ -177,7 +177,7 @@ export const TOPIC_SETTINGS: readonly SettingDefinition[] = [
     valid: '[0,...]',
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: 'The largest record batch that is taken, in bytes, after compression.',
+    documentation: 'The maximum size of a record batch after compression, in bytes.',
   },
   {
     name: 'message.timestamp.after.max.ms',
@@ -187,7 +187,7 @@ export const TOPIC_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'cluster-wide',
     documentation:
-      'How far in the future, in ms, the timestamp of a produced record may lie; not with LogAppendTime.',
+      'How far the timestamp of a produced record may be ahead of the broker\'s time, in ms. It does ' + 'not apply with LogAppendTime.',
   },
   {
     name: 'message.timestamp.before.max.ms',
@@ -197,7 +197,7 @@ export const TOPIC_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'cluster-wide',
     documentation:
-      'How far in the past, in ms, the timestamp of a produced record may lie; not with LogAppendTime.',
+      'How far the timestamp of a produced record may be behind the broker\'s time, in ms. It does ' + 'not apply with LogAppendTime.',
   },
   {
     name: 'message.timestamp.type',
@@ -207,7 +207,7 @@ export const TOPIC_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'cluster-wide',
     documentation:
-      'Whether records keep the timestamp of the producer (CreateTime) or get the time of the append (LogAppendTime).',
+      'Whether records keep the producer\'s timestamp (CreateTime) or get the broker\'s time (LogAppendTime).',
   },
   {
     name: 'min.cleanable.dirty.ratio',
@@ -216,7 +216,7 @@ export const TOPIC_SETTINGS: readonly SettingDefinition[] = [
     valid: '[0,...,1]',
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: 'The share of a log that must be uncompacted before compaction begins.',
+    documentation: 'The fraction of the log that must be uncompacted before the log is compacted.',
   },
   {
     name: 'min.compaction.lag.ms',
@@ -225,7 +225,7 @@ export const TOPIC_SETTINGS: readonly SettingDefinition[] = [
     valid: '[0,...]',
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: 'The shortest, in ms, that a record stays uncompacted.',
+    documentation: 'The minimum time that a record remains uncompacted, in ms.',
   },
   {
     name: 'min.insync.replicas',
@@ -235,7 +235,7 @@ export const TOPIC_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'cluster-wide',
     documentation:
-      'How many replicas a partition must have for acks=all to succeed. They share their data, so that all are in sync, also while their brokers are away.',
+      'The minimum number of replicas that a partition needs for acks=all to succeed. Replicas share ' + 'their data, so they are always in sync, even while their brokers are unavailable.',
   },
   {
     name: 'preallocate',
@@ -243,7 +243,7 @@ export const TOPIC_SETTINGS: readonly SettingDefinition[] = [
     default: 'false',
     honoured: false,
     dynamic: 'cluster-wide',
-    documentation: 'Kafka reserves the space of a segment at its beginning with this.',
+    documentation: 'Whether Kafka preallocates the file of a new segment.',
   },
   {
     name: 'remote.copy.lag.bytes',
@@ -269,7 +269,7 @@ export const TOPIC_SETTINGS: readonly SettingDefinition[] = [
     default: 'false',
     honoured: false,
     dynamic: 'cluster-wide',
-    documentation: 'Stops the copying to tiered storage.',
+    documentation: 'Stops copying segments to tiered storage.',
   },
   {
     name: 'remote.log.delete.on.disable',
@@ -277,7 +277,7 @@ export const TOPIC_SETTINGS: readonly SettingDefinition[] = [
     default: 'false',
     honoured: false,
     dynamic: 'cluster-wide',
-    documentation: 'Removes what is in tiered storage when it is switched off.',
+    documentation: 'Whether the data in tiered storage is deleted when tiered storage is disabled.',
   },
   {
     name: 'remote.storage.enable',
@@ -285,7 +285,7 @@ export const TOPIC_SETTINGS: readonly SettingDefinition[] = [
     default: 'false',
     honoured: false,
     dynamic: 'cluster-wide',
-    documentation: 'Tiered storage for the topic. This broker has none, so true is refused.',
+    documentation: 'Enables tiered storage for the topic. Moldau has no tiered storage, so true is rejected.',
   },
   {
     name: 'retention.bytes',
@@ -294,7 +294,7 @@ export const TOPIC_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'cluster-wide',
     documentation:
-      'The size of a partition, in bytes, beyond which its oldest segments are removed; -1: no limit.',
+      'The size of a partition above which its oldest segments are deleted, in bytes. -1 means unlimited.',
   },
   {
     name: 'retention.ms',
@@ -303,7 +303,7 @@ export const TOPIC_SETTINGS: readonly SettingDefinition[] = [
     valid: '[-1,...]',
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: 'The age in ms at which segments are removed; -1: never.',
+    documentation: 'The age at which segments are deleted, in ms. -1 means unlimited.',
   },
   {
     name: 'segment.bytes',
@@ -313,7 +313,7 @@ export const TOPIC_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'cluster-wide',
     documentation:
-      'The size in bytes at which a segment ends and another begins. Whole segments are what retention removes.',
+      'The size at which the active segment is rolled, in bytes. Retention deletes only entire segments.',
   },
   {
     name: 'segment.index.bytes',
@@ -322,7 +322,7 @@ export const TOPIC_SETTINGS: readonly SettingDefinition[] = [
     valid: '[4,...]',
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: 'The largest index of a segment, in bytes; a full index ends the segment.',
+    documentation: 'The maximum size of a segment\'s index, in bytes. The segment is rolled when its index is full.',
   },
   {
     name: 'segment.jitter.ms',
@@ -332,7 +332,7 @@ export const TOPIC_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'cluster-wide',
     documentation:
-      'The most that segment.ms is shortened at random, in ms, so that segments do not all end at once.',
+      'The maximum random time subtracted from segment.ms, in ms, so that segments do not all roll together.',
   },
   {
     name: 'segment.ms',
@@ -341,7 +341,7 @@ export const TOPIC_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: 'The age in ms at which a segment ends and another begins, even if it is not full.',
+    documentation: 'The age at which the active segment is rolled even if it is not full, in ms.',
   },
   {
     name: 'unclean.leader.election.enable',
@@ -349,6 +349,6 @@ export const TOPIC_SETTINGS: readonly SettingDefinition[] = [
     default: 'false',
     honoured: true,
     dynamic: 'cluster-wide',
-    documentation: 'No replica that lacks acknowledged records exists here, so it makes no difference.',
+    documentation: 'Makes no difference in Moldau, because every replica has all acknowledged records.',
   },
 ];

@@ -10,7 +10,7 @@ const limits = { maxBytes: 100, supportsCompression: (type: number) => type <= 4
 type Scene = readonly [at: number, what: 'ask' | Partial<Push>, answer: string];
 
 const scenes: Readonly<Record<string, readonly Scene[]>> = {
-  'asks, pushes at once, then once an interval': [
+  'allows the first push immediately, then one per interval': [
     [0, 'ask', 'NONE'],
     [1, {}, 'NONE'],
     [500, {}, 'THROTTLING_QUOTA_EXCEEDED'],
@@ -18,7 +18,7 @@ const scenes: Readonly<Record<string, readonly Scene[]>> = {
     [1001, {}, 'NONE'],
     [2001, {}, 'NONE'],
   ],
-  'asks again too early': [
+  'throttles an early subscription request': [
     [0, 'ask', 'NONE'],
     [999, 'ask', 'THROTTLING_QUOTA_EXCEEDED'],
     [1000, 'ask', 'NONE'],
@@ -26,24 +26,24 @@ const scenes: Readonly<Record<string, readonly Scene[]>> = {
     [2000, 'ask', 'THROTTLING_QUOTA_EXCEEDED'],
     [2500, 'ask', 'NONE'],
   ],
-  'pushes under an old id, asks again at once, and pushes': [
+  'allows an immediate subscription request after a stale subscription ID': [
     [0, { subscriptionId: 6 }, 'UNKNOWN_SUBSCRIPTION_ID'],
     [1, 'ask', 'NONE'],
     [2, {}, 'NONE'],
     [3, 'ask', 'THROTTLING_QUOTA_EXCEEDED'],
   ],
-  'pushes in a compression that nobody has': [
+  'rejects an unsupported compression type': [
     [0, 'ask', 'NONE'],
     [1, { compressionType: 5 }, 'UNSUPPORTED_COMPRESSION_TYPE'],
     [2, 'ask', 'NONE'],
     [3, { compressionType: 4 }, 'NONE'],
   ],
-  'pushes too much': [
+  'rejects an oversized push': [
     [0, 'ask', 'NONE'],
     [1, { bytes: 101 }, 'TELEMETRY_TOO_LARGE'],
     [1001, { bytes: 100 }, 'NONE'],
   ],
-  'says good-bye early, and then nothing more is taken': [
+  'allows an early terminating push and rejects the next one': [
     [0, 'ask', 'NONE'],
     [1, {}, 'NONE'],
     [2, { terminating: true }, 'NONE'],
@@ -51,7 +51,7 @@ const scenes: Readonly<Record<string, readonly Scene[]>> = {
   ],
 };
 
-describe('a client instance', () => {
+describe('ClientInstance', () => {
   for (const [name, scene] of Object.entries(scenes)) {
     it(name, () => {
       const instance = new ClientInstance(TASK);

@@ -11,8 +11,8 @@ const point = (name: string, value: number, kind: MetricPoint['kind'] = 'gauge')
 });
 const at = (nowMs: number, staleAfterMs = 1000) => ({ nowMs, staleAfterMs });
 
-describe('the metrics of clients', () => {
-  it('are the newest values; differences are added up', () => {
+describe('RecentClientMetrics', () => {
+  it('keeps the latest values and accumulates deltas', () => {
     const metrics = new RecentClientMetrics();
     metrics.pushed(client('a'), [point('g', 1), point('d', 2, 'delta'), point('t', 5, 'total')], at(0));
     metrics.pushed(client('a'), [point('g', 3), point('d', 4, 'delta'), point('t', 6, 'total')], at(10));
@@ -28,7 +28,7 @@ describe('the metrics of clients', () => {
     );
   });
 
-  it('are out of date some time after the last push', () => {
+  it('hides stale values', () => {
     const metrics = new RecentClientMetrics();
     metrics.pushed(client('a'), [point('g', 1)], at(0, 100));
     metrics.pushed(client('b'), [point('g', 1)], at(50, 100));
@@ -38,7 +38,7 @@ describe('the metrics of clients', () => {
     );
   });
 
-  it('of those silent longest make room for others', () => {
+  it('evicts the least recently updated client when full', () => {
     const few = new RecentClientMetrics({ maxClients: 2 });
     for (const id of ['a', 'b', 'a', 'c']) few.pushed(client(id), [point('g', 1)], at(0));
     assert.deepEqual(
@@ -53,7 +53,7 @@ describe('the metrics of clients', () => {
     );
   });
 
-  it('beyond the limits of one client are dropped and counted', () => {
+  it('drops and counts values above the per-client limits', () => {
     const metrics = new RecentClientMetrics({ maxValuesOfClient: 1, maxNameLength: 20 });
     metrics.pushed(client('a'), [point('g', 1), point('h', 1), point('g', 2)], at(0));
     metrics.pushed(client('b'), [point('n'.repeat(30), 1)], at(0));
@@ -64,7 +64,7 @@ describe('the metrics of clients', () => {
     assert.equal(metrics.dropped, 2);
   });
 
-  it('are bounded in bytes; a client with a name of 32 KB has none', () => {
+  it('limits its memory and ignores clients with oversized IDs', () => {
     const metrics = new RecentClientMetrics({ maxBytes: 100_000 });
     for (let id = 0; id < 1000; id++) metrics.pushed(client(`${id}`), [point('n'.repeat(400), 1)], at(0));
     const kept = metrics.read(0).length;

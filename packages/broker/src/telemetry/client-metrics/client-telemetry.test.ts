@@ -44,8 +44,8 @@ async function pushed(
   return { error, values: telemetry.metrics.read(0).reduce((sum, { values }) => sum + values.length, 0) };
 }
 
-describe('client telemetry', () => {
-  it('takes a push that is large when decompressed', async () => {
+describe('ClientTelemetry', () => {
+  it('accepts a push that is large after decompression', async () => {
     const metrics = Array.from({ length: 900 }, (_, i) => ({
       name: `metric-${i}`,
       kind: 'gauge' as const,
@@ -57,23 +57,23 @@ describe('client telemetry', () => {
     assert.deepEqual(await pushed(bytes), { error: 'NONE', values: 900 });
   });
 
-  it('decompresses a large one in a place that it shares with others', async () => {
+  it('acquires a decompression permit for a large push', async () => {
     const places = new CountingPlaces(1);
     const { error } = await pushed(new Uint8Array(1_000_000), new Decompression(undefined, places));
     assert.equal(error, 'INVALID_RECORD');
     assert.deepEqual([places.taken, places.left], [1, 1]);
   });
 
-  it('refuses one that would grow beyond all measure', async () => {
+  it('rejects a decompression bomb', async () => {
     const bomb = new Uint8Array(MAX_DECOMPRESSED_PUSH_BYTES + 1);
     assert.deepEqual(await pushed(bomb), { error: 'INVALID_RECORD', values: 0 });
   });
 
-  it('remembers a bounded number of clients, those it saw last', () => {
+  it('tracks only the most recently seen clients', () => {
     const telemetry = newTelemetry();
     const ask = (id: string) => typeof telemetry.ask(client(id)) === 'number';
     for (let i = 0; i <= MAX_CLIENT_INSTANCES; i++) assert.equal(ask(`client-${i}`), false);
-    assert.equal(ask('client-0'), false, 'it was forgotten, and may ask at once');
-    assert.equal(ask(`client-${MAX_CLIENT_INSTANCES}`), true, 'it is known, and comes too early');
+    assert.equal(ask('client-0'), false, 'an evicted client is not throttled');
+    assert.equal(ask(`client-${MAX_CLIENT_INSTANCES}`), true, 'a tracked client is throttled');
   });
 });

@@ -98,10 +98,10 @@ export class ClientTelemetry {
     if (error !== ErrorCode.NONE || metrics.length === 0) return error;
     const decoded = await this.#decode(client, metrics, compressionType);
     if (decoded instanceof Error) {
-      logger.debug({ client, err: decoded }, 'client metrics could not be read');
+      logger.debug({ event: 'telemetry.invalid_metrics', client, err: decoded }, 'failed to decode client metrics');
       return ErrorCode.INVALID_RECORD;
     }
-    logger.debug({ client, values: decoded.points.length, skipped: decoded.skipped }, 'client metrics');
+    logger.debug({ event: 'telemetry.metrics_received', client, values: decoded.points.length, skipped: decoded.skipped }, 'client metrics received');
     this.metrics.pushed(client, decoded.points, {
       nowMs: clock.now(),
       staleAfterMs: STALE_AFTER_INTERVALS * instance.task.pushIntervalMs,

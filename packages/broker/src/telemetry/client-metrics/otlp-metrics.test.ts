@@ -7,8 +7,8 @@ import { ProtobufError } from './protobuf-reader.ts';
 
 const wrapped = (metric: Uint8Array): Uint8Array => message([1, message([2, message([2, metric])])]);
 
-describe('what a client pushes', () => {
-  it('is read: gauges, totals, differences, attributes by name', () => {
+describe('decodeMetrics', () => {
+  it('decodes gauges, totals and deltas, with sorted attributes', () => {
     const bytes = metricsData(
       { name: 'a', kind: 'gauge', value: 1.5, attributes: { z: '1', b: '2' } },
       { name: 'b', kind: 'total', value: 7 },
@@ -32,7 +32,7 @@ describe('what a client pushes', () => {
     });
   });
 
-  it('may have integers, and a name behind its values', () => {
+  it('accepts integer values and a name that follows the values', () => {
     const integer = Buffer.from([(6 << 3) | 1, 0xfe, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff]);
     const metric = message([5, message([1, integer])], [1, text('late')]);
     assert.deepEqual(decodeMetrics(wrapped(metric), 10).points, [
@@ -40,7 +40,7 @@ describe('what a client pushes', () => {
     ]);
   });
 
-  it('is refused when it has more fields than any client pushes, wherever they are', () => {
+  it('rejects a message with too many fields at any depth', () => {
     const many = new Uint8Array(2 * MAX_FIELDS_OF_PUSH + 2);
     const of = (tag: number) => many.map((_, i) => (i % 2 === 0 ? tag : 0));
     const attributes = message([5, message([1, of(0x3a)])]);
@@ -48,7 +48,7 @@ describe('what a client pushes', () => {
       assert.throws(() => decodeMetrics(bytes, 10), ProtobufError);
   });
 
-  it('counts what it leaves out: histograms, points without a number, too many points', () => {
+  it('counts histograms, empty points and excess points as skipped', () => {
     const histogram = message([1, text('h')], [9, message([1, message()], [1, message()])]);
     const empty = message([1, text('e')], [5, message([1, message()])]);
     const unrecorded = message(
@@ -66,12 +66,12 @@ describe('what a client pushes', () => {
     assert.deepEqual([decoded.points.length, decoded.skipped], [2, 1]);
   });
 
-  it('is refused when it is cut short', () => {
+  it('rejects a truncated message', () => {
     const bytes = metricsData({ name: 'a', kind: 'gauge', value: 1, attributes: { k: 'v' } });
     assert.throws(() => decodeMetrics(bytes.subarray(0, bytes.length - 1), 10), ProtobufError);
   });
 
-  it('never does more than give points or say what is wrong, whatever the bytes', () => {
+  it('returns points or throws ProtobufError for arbitrary input', () => {
     const valid = metricsData({ name: 'a', kind: 'delta', value: 1, attributes: { k: 'v' } });
     const bytes = fc.oneof(
       fc.uint8Array({ maxLength: 200 }),

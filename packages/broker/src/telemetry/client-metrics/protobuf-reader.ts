@@ -42,12 +42,12 @@ export class ProtobufReader {
   /** Moves to the next field. Returns false at the end. */
   next(): boolean {
     if (this.#at >= this.#bytes.length) return false;
-    if (this.#fields.left === 0) throw new ProtobufError('there are too many fields');
+    if (this.#fields.left === 0) throw new ProtobufError('the message has too many fields');
     this.#fields.left -= 1;
     const tag = this.#varint();
     this.field = Math.floor(tag / 8);
     this.wireType = tag % 8;
-    if (this.field === 0) throw new ProtobufError('a field has the number 0');
+    if (this.field === 0) throw new ProtobufError('invalid field number 0');
     return true;
   }
 
@@ -96,7 +96,7 @@ export class ProtobufReader {
         this.#advance(4);
         break;
       default:
-        throw new ProtobufError(`wire type ${this.wireType} does not exist`);
+        throw new ProtobufError(`invalid wire type ${this.wireType}`);
     }
   }
 
@@ -122,7 +122,7 @@ export class ProtobufReader {
     const start = this.#at;
     if (count > this.#bytes.length - start)
       throw new ProtobufError(
-        `${count} bytes are announced at ${start}, and ${this.#bytes.length - start} are left`,
+        `${count} bytes are needed at position ${start}, but only ${this.#bytes.length - start} remain`,
       );
     this.#at = start + count;
     return start;

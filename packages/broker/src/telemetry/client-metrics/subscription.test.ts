@@ -18,14 +18,14 @@ const subscription = (
 ): ClientMetricsSubscription => ({ metrics, intervalMs, match });
 const DEFAULT_MS = 300_000;
 
-describe('what a client is asked to push', () => {
-  it('is nothing when no subscription matches', () => {
+describe('resolveSubscription', () => {
+  it('requests no metrics if no subscription matches', () => {
     const other = subscription(['*'], 100, new Map([['client_id', RE2JS.compile('other')]]));
     const task = clientTask(client, [other], DEFAULT_MS);
     assert.deepEqual([task.metrics, task.pushIntervalMs], [[], DEFAULT_MS]);
   });
 
-  it('is all that match, at the shortest interval', () => {
+  it('merges all matching subscriptions and uses the shortest interval', () => {
     const task = clientTask(
       client,
       [
@@ -37,13 +37,13 @@ describe('what a client is asked to push', () => {
     assert.deepEqual([task.metrics, task.pushIntervalMs], [['a', 'b', 'c'], 500]);
   });
 
-  it('is * alone as soon as one asks for all', () => {
+  it('requests only * if any subscription contains it', () => {
     assert.deepEqual(clientTask(client, [subscription(['a']), subscription(['*'])], DEFAULT_MS).metrics, [
       '*',
     ]);
   });
 
-  it('needs every selector to match, and what is not known matches nothing', () => {
+  it('requires every selector to match and never matches an unknown value', () => {
     const match = new Map([
       ['client_id', RE2JS.compile('app-1')],
       ['client_software_name', RE2JS.compile('.*')],
@@ -53,7 +53,7 @@ describe('what a client is asked to push', () => {
     assert.deepEqual(clientTask(old, [subscription(['a'], 1, match)], DEFAULT_MS).metrics, []);
   });
 
-  it('has an id that changes with what is asked and of whom, and with nothing else', () => {
+  it('derives the ID from the instance ID, the metrics and the interval only', () => {
     const id = (who: ClientIdentity, ...asked: ClientMetricsSubscription[]): number =>
       clientTask(who, asked, DEFAULT_MS).subscriptionId;
     const first = id(client, subscription(['a', 'b']));

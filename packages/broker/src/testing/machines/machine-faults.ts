@@ -42,7 +42,7 @@ export class MachineFaults {
       for (let machine = 0; machine < machines.machines; machine++) {
         const fatal = machines.process(machine)?.fatal;
         if (fatal !== undefined) {
-          violated(this.#world, `machine ${machine} gave up: ${fatal.stack}`);
+          violated(this.#world, `machine ${machine} had a fatal error: ${fatal.stack}`);
           this.#world.abandon();
           machines.crash(machine);
         }
@@ -60,7 +60,7 @@ export class MachineFaults {
       this.#observer?.started();
     } catch (error) {
       if (!this.#calm) return;
-      violated(this.#world, `machine ${machine} does not start: ${(error as Error).stack}`);
+      violated(this.#world, `machine ${machine} failed to start: ${(error as Error).stack}`);
       this.#world.abandon();
     }
   }
@@ -130,32 +130,32 @@ export class MachineFaults {
       case 4:
       case 5:
       case 6:
-        this.#count('cut off from PostgreSQL');
+        this.#count('disconnected from PostgreSQL');
         machines.cutOff(machine);
         return later(() => machines.reconnect(machine), LONGEST_CUT_MS);
       case 7:
-        this.#count('connections cut');
+        this.#count('connections dropped');
         return network.cut(host, hostOf(machine));
       case 8:
         this.#count('partitions');
         network.partition(host, hostOf(machine));
         return later(() => network.heal(host, hostOf(machine)));
       case 9:
-        this.#count('object store away');
+        this.#count('object storage unavailable');
         machines.objects.setAvailable(false);
         return later(() => machines.objects.setAvailable(true));
       default:
-        this.#count('answers lost');
+        this.#count('responses lost');
         return machines.faults.fail({ operation: 'commit', code: 'LOST' });
     }
   }
 
   async #stop(machine: number): Promise<void> {
     if (this.#machines.process(machine)?.running === undefined || this.#stopping.has(machine)) return;
-    this.#count('orderly stops');
+    this.#count('graceful shutdowns');
     this.#stopping.add(machine);
     const stopped = this.#machines.stop(machine).catch((error: unknown) => {
-      violated(this.#world, `machine ${machine} does not stop: ${(error as Error).stack}`);
+      violated(this.#world, `machine ${machine} failed to stop: ${(error as Error).stack}`);
     });
     await Promise.race([stopped, this.#machines.sleep(5000)]);
     this.#machines.crash(machine);

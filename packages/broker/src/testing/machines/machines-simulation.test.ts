@@ -11,21 +11,21 @@ const SEEDS = 2;
 const TRANSACTION_SEEDS = [10, 18];
 
 for (let seed = 1; seed <= SEEDS; seed++) {
-  test(`everything holds on three machines, seed ${seed}`, async () => {
+  test(`all guarantees hold on three machines, seed ${seed}`, async () => {
     const result = await runMachinesSimulation(seed);
     assert.deepEqual(result.violations, []);
     assert.ok(
       result.acknowledged > 50 && result.commits > 0,
-      `the run did something: ${JSON.stringify(result)}`,
+      `the run made too little progress: ${JSON.stringify(result)}`,
     );
   });
 }
 
 for (const seed of TRANSACTION_SEEDS) {
-  test(`what is copied in transactions on three machines is there exactly once, seed ${seed}`, async () => {
+  test(`transactional copying is exactly once on three machines, seed ${seed}`, async () => {
     const result = await runMachinesTransactions(seed);
     assert.deepEqual(result.violations, []);
-    assert.ok(result.committed > 10, `the run did something: ${JSON.stringify(result)}`);
+    assert.ok(result.committed > 10, `the run made too little progress: ${JSON.stringify(result)}`);
   });
 }
 

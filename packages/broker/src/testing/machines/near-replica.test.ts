@@ -10,7 +10,7 @@ import { SimulatedMachines } from './simulated-machines.ts';
 
 const TOPIC = 'clicks';
 
-test('a client reads in its own rack, what was written before and after it came', async () => {
+test('a follower in the rack of the client serves both old and new records', async () => {
   const machines = new SimulatedMachines({ seed: 1, machines: 3 });
   await machines.scheduler.run(
     (async () => {
@@ -36,7 +36,7 @@ test('a client reads in its own rack, what was written before and after it came'
   );
 });
 
-test('a client that the leader has told of more than has come to its own rack waits for it', async () => {
+test('a lagging follower returns OFFSET_NOT_AVAILABLE until it catches up', async () => {
   const machines = new SimulatedMachines({ seed: 1, machines: 2 });
   await machines.scheduler.run(
     (async () => {
@@ -60,7 +60,7 @@ test('a client that the leader has told of more than has come to its own rack wa
   );
 });
 
-test('a client of another rack, or of none, reads at the leader only', async () => {
+test('a client without a matching follower rack reads only from the leader', async () => {
   const machines = new SimulatedMachines({ seed: 1, machines: 2 });
   await machines.scheduler.run(
     (async () => {
@@ -78,7 +78,7 @@ test('a client of another rack, or of none, reads at the leader only', async () 
   );
 });
 
-test('a compacted topic is read at its leader, wherever the client is', async () => {
+test('a compacted topic is always read from the leader', async () => {
   const machines = new SimulatedMachines({ seed: 1, machines: 2 });
   await machines.scheduler.run(
     (async () => {

@@ -29,9 +29,9 @@ import { SimulatedMachines } from './simulated-machines.ts';
 const TOPIC = 'orders';
 
 for (const [what, settings] of [
-  ['at an open listener', []],
+  ['plaintext listener', []],
   [
-    'at one that asks for a login',
+    'SASL listener',
     [
       'listeners=PLAINTEXT://:9092,IN://{machine}:9093',
       'listener.security.protocol.map=PLAINTEXT:PLAINTEXT,IN:SASL_PLAINTEXT',
@@ -40,7 +40,7 @@ for (const [what, settings] of [
     ],
   ],
 ] as const) {
-  test(`${what}, a transaction over several machines ends where nobody may act for the cluster`, async () => {
+  test(`${what}: a transaction across machines completes although CLUSTER_ACTION is denied to all users`, async () => {
     const machines = new SimulatedMachines({
       seed: 1,
       machines: 3,

@@ -34,7 +34,7 @@ async function join(machines: SimulatedMachines, groupId: string): Promise<void>
   }
 }
 
-test('another machine leads the partition: what was accepted is not delivered again, all else is', async () => {
+test('after a failover, only unaccepted records are redelivered', async () => {
   const machines = new SimulatedMachines({ seed: 1, machines: 3, settings: SETTINGS });
   await machines.scheduler.run(
     (async () => {

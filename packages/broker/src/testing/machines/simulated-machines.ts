@@ -112,7 +112,7 @@ export class SimulatedMachines implements SimulatedBrokers {
 
   /** Starts a machine's process. Rejects if startup fails, and never settles if the process crashes first. */
   async start(machine: number): Promise<void> {
-    assert(this.#processes[machine] === undefined, 'one process a machine');
+    assert(this.#processes[machine] === undefined, 'the machine is already running');
     const { scheduler } = this;
     const process: Process = {
       clock: scheduler.clock.forProcess(),
@@ -170,8 +170,8 @@ export class SimulatedMachines implements SimulatedBrokers {
         shared: logs,
         members: {
           id: hostOf(machine),
-          secret: secretOf(hostOf(machine)),
-          secretOf: async (id) => secretOf(id),
+          secret: machineSecret(hostOf(machine)),
+          secretOf: async (id) => machineSecret(id),
         },
         brokerIds: [machine],
         place: 's3://simulated',
@@ -238,6 +238,6 @@ export class SimulatedMachines implements SimulatedBrokers {
   }
 }
 
-const secretOf = (host: string): string => `secret of ${host}`;
+const machineSecret = (host: string): string => `secret of ${host}`;
 
 export const hostOf = (machine: number): string => `machine-${machine}`;

@@ -109,8 +109,8 @@ export class MetadataMember implements MetadataStore {
   #broker: BrokerImage | undefined;
   #onSilence: (silent: boolean) => void = () => {};
   #alive = true;
-  #cut = false;
-  joined = false;
+  #disconnected = false;
+joined = false;
   heardAtMs = 0;
 
   constructor(metadata: SimulatedMetadata) {
@@ -121,7 +121,7 @@ export class MetadataMember implements MetadataStore {
   }
 
   get broker(): BrokerImage {
-    assert(this.#broker !== undefined, 'the process has joined before');
+    assert(this.#broker !== undefined, 'the process has not joined');
     return this.#broker;
   }
 
@@ -138,9 +138,9 @@ export class MetadataMember implements MetadataStore {
     },
   ): Promise<Answer> {
     await this.#travel();
-    if (this.#cut) {
+    if (this.#disconnected) {
       await new Promise<void>((resolve) => this.#later({ minMs: PATIENCE_MS, maxMs: PATIENCE_MS }, resolve));
-      throw new MetadataError('UNAVAILABLE', 'cut off (simulated)');
+      throw new MetadataError('UNAVAILABLE', 'disconnected (simulated)');
     }
     const { changes, answer } = decide(this.#metadata.image);
     this.#metadata.change(changes);
@@ -165,7 +165,7 @@ export class MetadataMember implements MetadataStore {
   /** Leaves gracefully, so that other brokers take over immediately. */
   async leave(): Promise<void> {
     await this.#travel();
-    if (this.#cut || !this.joined) return;
+    if (this.#disconnected || !this.joined) return;
     this.heardAtMs = -Infinity;
     this.#metadata.expire();
     await this.#reached(this.#metadata.image.version);
@@ -187,12 +187,12 @@ export class MetadataMember implements MetadataStore {
 
   /** Disconnects the process from the metadata until `heal` is called. */
   cut(): void {
-    this.#cut = true;
+    this.#disconnected = true;
   }
 
   heal(): void {
-    if (!this.#cut) return;
-    this.#cut = false;
+    if (!this.#disconnected) return;
+    this.#disconnected = false;
     this.#receive();
   }
 
@@ -202,7 +202,7 @@ export class MetadataMember implements MetadataStore {
   }
 
   #receive(): void {
-    if (this.#cut || !this.#alive) return;
+    if (this.#disconnected || !this.#alive) return;
     const next = this.#coming.shift();
     if (next === undefined) return;
     this.#published.publish(next.image, next.topics);
@@ -216,7 +216,7 @@ export class MetadataMember implements MetadataStore {
   async #renew(): Promise<void> {
     await this.#travel();
     if (!this.#alive) return;
-    if (!this.#cut) {
+    if (!this.#disconnected) {
       this.heardAtMs = this.#metadata.scheduler.clock.monotonic();
       if (!this.joined) {
         this.joined = true;

@@ -16,7 +16,7 @@ import { findCoordinator } from '../group-calls.ts';
 import { LEASE_MS } from './simulated-metadata.ts';
 import { SimulatedMachines } from './simulated-machines.ts';
 
-test('it refuses in the oldest version too, which has no error code for the whole answer', async () => {
+test('a replaced coordinator returns NOT_COORDINATOR in OffsetFetch v1, which has no top-level error', async () => {
   const machines = new SimulatedMachines({ seed: 1, machines: 3 });
   await machines.scheduler.run(
     (async () => {
@@ -42,7 +42,7 @@ test('it refuses in the oldest version too, which has no error code for the whol
   );
 });
 
-test('a leader whose lease has ended tells of no end, and takes the position of no reader away', async () => {
+test('a leader with an expired lease reports neither a log end offset nor OFFSET_OUT_OF_RANGE', async () => {
   const machines = new SimulatedMachines({ seed: 1, machines: 3 });
   await machines.scheduler.run(
     (async () => {

@@ -21,7 +21,7 @@ async function isServed(machines: SimulatedMachines, broker: number): Promise<bo
   return !client.over;
 }
 
-test('a broker that was replaced without hearing of it sends its clients away, until it is back', async () => {
+test('a replaced broker closes and rejects connections until it rejoins', async () => {
   const machines = new SimulatedMachines({ seed: 1, machines: 3 });
   await machines.scheduler.run(
     (async () => {
@@ -44,7 +44,7 @@ test('a broker that was replaced without hearing of it sends its clients away, u
   );
 });
 
-test('when the database is away for all, clients stay where they are', async () => {
+test('connections stay open if all brokers lose the database', async () => {
   const machines = new SimulatedMachines({ seed: 1, machines: 3 });
   await machines.scheduler.run(
     (async () => {

@@ -149,7 +149,7 @@ export class BrokerConnections {
   #within<Result>(work: Promise<Result>, limitMs: number): Promise<Result> {
     return new Promise((resolve, reject) => {
       const timer = this.#cluster.scheduler.clock.setTimer(limitMs, () =>
-        reject(new Disconnected('no answer in time')),
+        reject(new Disconnected('request timed out')),
       );
       work.finally(() => timer.cancel()).then(resolve, reject);
     });

@@ -49,7 +49,7 @@ export class CommittedReader {
   get unrest(): string | undefined {
     return this.#isStable
       ? undefined
-      : `${this.name} is read to ${this.#position} and has open transactions behind`;
+      : `${this.name} has been read to ${this.#position}, with open transactions after that`;
   }
 
   async run(): Promise<void> {

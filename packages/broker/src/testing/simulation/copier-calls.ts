@@ -150,7 +150,7 @@ export class CopierCalls {
 
   /** @param offsets keyed by source partition */
   async commitOffsets(producer: Producer, offsets: ReadonlyMap<number, number>): Promise<number> {
-    const broker = await this.#groups();
+    const broker = await this.#findGroupCoordinator();
     const partitions = [...offsets].map(([partitionIndex, committedOffset]) => ({
       partitionIndex,
       committedOffset,
@@ -168,7 +168,7 @@ export class CopierCalls {
    * while a transaction may change it.
    */
   async stableOffset(source: number): Promise<{ error: number; offset: number }> {
-    const broker = await this.#groups();
+    const broker = await this.#findGroupCoordinator();
     const fields = {
       groups: [
         {
@@ -217,7 +217,7 @@ export class CopierCalls {
     return this.#transactionCoordinator;
   }
 
-  async #groups(): Promise<number> {
+  async #findGroupCoordinator(): Promise<number> {
     this.#groupCoordinator ??= await this.#connections.coordinator(COPY_GROUP);
     return this.#groupCoordinator;
   }

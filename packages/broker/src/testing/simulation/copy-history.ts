@@ -75,7 +75,7 @@ export class CopyHistory {
     const attempt = this.#attempt(id);
     attempt.outcome = 'aborted';
     this.abortedAttempts += 1;
-    return attempt.seen.size === 0 ? [] : [`${name(attempt)} was read, and is aborted`];
+    return attempt.seen.size === 0 ? [] : [`${name(attempt)} was read but is aborted`];
   }
 
   /**
@@ -103,7 +103,7 @@ export class CopyHistory {
     if (stable < target.stable)
       problems.push(`the last stable offset of ${partition} went back from ${target.stable} to ${stable}`);
     if (stable > highWatermark)
-      problems.push(`the last stable offset ${stable} of ${partition} is behind its end ${highWatermark}`);
+      problems.push(`the last stable offset ${stable} of ${partition} is above its high watermark ${highWatermark}`);
     target.stable = Math.max(target.stable, stable);
     return problems;
   }
@@ -118,8 +118,8 @@ export class CopyHistory {
     const what = `${partition} has record ${source}.${number} of ${name(of)} at offset ${offset}`;
     if (of.outcome === 'open' || of.outcome === 'aborted') problems.push(`${what}, which is ${of.outcome}`);
     const expected = target.next.get(source) ?? 0;
-    if (number < expected) problems.push(`${what}: for the second time`);
-    else if (number > expected) problems.push(`${what}, where ${source}.${expected} should be`);
+    if (number < expected) problems.push(`${what}, which is a duplicate`);
+    else if (number > expected) problems.push(`${what}, expected ${source}.${expected}`);
     target.next.set(source, number + 1);
     of.seen.set(partition, (of.seen.get(partition) ?? 0) + 1);
     return problems;
@@ -160,19 +160,19 @@ export class CopyHistory {
         seen: attempt.seen.get(partition) ?? 0,
       }));
       if (there.every(({ seen }) => seen === 0))
-        return attempt.outcome === 'committed' ? [`${name(attempt)} was acknowledged, and is not there`] : [];
+        return attempt.outcome === 'committed' ? [`${name(attempt)} was acknowledged but is missing`] : [];
       return there
         .filter(({ count, seen }) => seen !== count)
         .map(
           ({ partition, count, seen }) =>
-            `${name(attempt)} is there with ${seen} of ${count} records in ${partition}`,
+            `${name(attempt)} has only ${seen} of ${count} records in ${partition}`,
         );
     });
   }
 
   #attempt(id: number): Attempt {
     const attempt = this.#attempts.get(id);
-    if (attempt === undefined) throw new RangeError(`there is no attempt ${id}`);
+    if (attempt === undefined) throw new RangeError(`unknown attempt ${id}`);
     return attempt;
   }
 

@@ -56,8 +56,8 @@ export class FaultInjector {
     const cluster = this.#cluster;
     while (!this.#world.over) {
       if (cluster.fatal !== undefined && !cluster.down) {
-        this.#count('stopped for good by a failed disk');
-        if (this.#calm) violated(this.#world, `the broker gave up without a fault: ${cluster.fatal.message}`);
+        this.#count('fatal disk errors');
+        if (this.#calm) violated(this.#world, `the broker had a fatal error without a fault: ${cluster.fatal.message}`);
         cluster.processCrash();
       }
       if (cluster.down && !this.#stopping) void this.#start();
@@ -75,7 +75,7 @@ export class FaultInjector {
       const corrupt =
         (error instanceof LogError || error instanceof MetadataError) && error.code === 'CORRUPT';
       if (corrupt || this.#calm) {
-        violated(this.#world, `the broker does not start: ${(error as Error).message}`);
+        violated(this.#world, `the broker failed to start: ${(error as Error).message}`);
         this.#world.abandon();
       }
       await cluster.sleep(50);
@@ -145,7 +145,7 @@ export class FaultInjector {
       case 0:
       case 1:
       case 2:
-        this.#count('power cuts');
+        this.#count('power failures');
         this.#observer?.dying();
         return cluster.powerCut();
       case 3:
@@ -157,7 +157,7 @@ export class FaultInjector {
       case 5:
         return this.#stop();
       case 6:
-        this.#count('connections cut');
+        this.#count('connections dropped');
         return network.cut(host, BROKER_HOST);
       case 7:
         this.#count('partitions');
@@ -192,7 +192,7 @@ export class FaultInjector {
   async #stop(): Promise<void> {
     const cluster = this.#cluster;
     if (!cluster.alive || cluster.fatal !== undefined) return;
-    this.#count('orderly stops');
+    this.#count('graceful shutdowns');
     this.#stopping = true;
     const ended = cluster.stop().then(
       () => true,

@@ -40,13 +40,13 @@ export class GroupHistory {
    */
   unrest(members: number, partitions: readonly string[]): string | undefined {
     const holdings = [...this.#holdings.values()];
-    if (holdings.length !== members) return `${holdings.length} of ${members} members work`;
+    if (holdings.length !== members) return `${holdings.length} of ${members} members are active`;
     if (new Set(holdings.map(({ generation }) => generation)).size !== 1)
-      return 'members are of different generations';
+      return 'members are in different generations';
     const held = holdings.flatMap((holding) => holding.partitions).sort();
     const wanted = [...partitions].sort();
     return held.join() === wanted.join()
       ? undefined
-      : `partitions ${held.join(' ')} are held, not ${wanted.join(' ')}`;
+      : `the assigned partitions are ${held.join(' ')}, expected ${wanted.join(' ')}`;
   }
 }

@@ -86,7 +86,7 @@ export class GroupMember {
     if (joined.errorCode !== ErrorCode.NONE) return this.#refused('JoinGroup', joined.errorCode);
     this.#memberId = joined.memberId;
     const membership = { groupId: GROUP, memberId: joined.memberId, generationId: joined.generationId };
-    const plan = joined.members.length > 0 ? this.#plan(joined) : {};
+    const plan = joined.members.length > 0 ? this.#assign(joined) : {};
     const synced = await this.#connections.use(
       this.#coordinator,
       (client) => syncGroup(client, membership, plan),
@@ -100,7 +100,7 @@ export class GroupMember {
   }
 
   /** Assigns the partitions round-robin. */
-  #plan({ members }: JoinGroupResponse): Record<string, string> {
+  #assign({ members }: JoinGroupResponse): Record<string, string> {
     const plan = new Map<string, string[]>(members.map(({ memberId }) => [memberId, []]));
     const ids = [...plan.keys()];
     for (const [i, partition] of [...this.#world.partitions.keys()].entries())
@@ -131,7 +131,7 @@ export class GroupMember {
           if (offset < before)
             violated(
               this.#world,
-              `${this.#name} was told committed offset ${offset} of ${key} after a commit of ${before} had been acknowledged`,
+              `${this.#name} fetched committed offset ${offset} of ${key} after a commit of ${before} had ` + 'been acknowledged',
             );
           this.#positions.set(key, Math.max(0, offset));
           break;

@@ -145,7 +145,7 @@ export class IdempotentProducer {
       const what = `sequence ${batches[i]!.sequence} of ${this.#name} for ${partition.name}`;
       if (outcome === undefined) continue;
       if ('baseOffset' in outcome) {
-        if (done !== i) violated(this.#world, `${what} was acknowledged, one before it was not`);
+        if (done !== i) violated(this.#world, `${what} was acknowledged although an earlier batch was not`);
         for (const problem of partition.acknowledge(outcome.baseOffset, batches[i]!.values))
           violated(this.#world, problem);
         done = i + 1;

@@ -56,7 +56,7 @@ export class PartitionHistory {
     for (const [offset, value] of this.#known) {
       if (!offsets.has(offset))
         problems.push(
-          `${this.name}: ${brief(value)} at offset ${offset} was acknowledged or read, and is gone`,
+          `${this.name}: ${brief(value)} at offset ${offset} was acknowledged or read, but is missing`,
         );
     }
     const next = new Map<string, number>();
@@ -65,14 +65,14 @@ export class PartitionHistory {
       const expected = next.get(producer) ?? 0;
       if (number !== expected)
         problems.push(
-          `${this.name}: ${brief(value)} stands at offset ${offset}, where number ${expected} of ${producer} should`,
+          `${this.name}: found ${brief(value)} at offset ${offset}, expected number ${expected} of ${producer}`,
         );
       next.set(producer, number + 1);
     }
     for (const [producer, count] of this.#acknowledged) {
       if ((next.get(producer) ?? 0) < count)
         problems.push(
-          `${this.name}: of ${count} acknowledged records of ${producer} ${next.get(producer) ?? 0} are there`,
+          `${this.name}: only ${next.get(producer) ?? 0} of ${count} acknowledged records of ${producer} are stored`,
         );
     }
     return problems;
@@ -84,7 +84,7 @@ export class PartitionHistory {
     this.#end = Math.max(this.#end, offset + 1);
     return known === undefined || known === value
       ? []
-      : [`${this.name}: ${brief(value)} ${how} at offset ${offset}, where ${brief(known)} had been`];
+      : [`${this.name}: ${brief(value)} ${how} at offset ${offset}, which previously held ${brief(known)}`];
   }
 }
 

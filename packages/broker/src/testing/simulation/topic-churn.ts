@@ -46,7 +46,7 @@ export class TopicChurn {
       }
       const found = await this.#connections.use(0, (client) => describeTopic(client, TOPIC));
       if (found.errorCode !== ErrorCode.NONE) {
-        violated(this.#world, `the topic ${TOPIC} was made and is not there (error ${found.errorCode})`);
+        violated(this.#world, `topic ${TOPIC} was created but does not exist (error ${found.errorCode})`);
         return undefined;
       }
       return idText(found.topicId);
@@ -74,7 +74,7 @@ export class TopicChurn {
       if (found.errorCode !== ErrorCode.NONE || idText(found.topicId) !== id) {
         violated(
           this.#world,
-          `the topic ${TOPIC} had id ${id} and now has ${idText(found.topicId)} (error ${found.errorCode})`,
+          `topic ${TOPIC} changed its ID from ${id} to ${idText(found.topicId)} (error ${found.errorCode})`,
         );
         return true;
       }
@@ -90,7 +90,7 @@ export class TopicChurn {
         if (value !== id)
           violated(
             this.#world,
-            `${TOPIC}/${partition} of id ${id} shows at offset ${offset} a record of ${value}`,
+            `${TOPIC}/${partition} with ID ${id} has a record from topic ID ${value} at offset ${offset}`,
           );
       }
       return true;
@@ -107,7 +107,7 @@ export class TopicChurn {
     await this.#until(async () => {
       const { errorCode } = await this.#connections.use(0, (client) => describeTopic(client, TOPIC));
       if (errorCode !== ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-        violated(this.#world, `the topic ${TOPIC} was deleted and is there (error ${errorCode})`);
+        violated(this.#world, `topic ${TOPIC} was deleted but still exists (error ${errorCode})`);
       this.#connections.forgetLeaders();
       return true;
     });

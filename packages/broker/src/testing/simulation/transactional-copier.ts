@@ -252,7 +252,7 @@ export class TransactionalCopier {
   }
 
   get #current(): Producer {
-    if (this.#producer === undefined) throw new TypeError('it has a producer');
+    if (this.#producer === undefined) throw new TypeError('the producer is not initialized');
     return this.#producer;
   }
 
@@ -269,7 +269,7 @@ export class TransactionalCopier {
         if (error === ErrorCode.NONE) return 'done';
         if (FENCED.has(error)) return 'fenced';
         if (!RETRIABLE.has(error)) {
-          violated(this.#world, `${what} of ${this.name} was answered with ${errorName(error)}`);
+          violated(this.#world, `${what} of ${this.name} failed with ${errorName(error)}`);
           return 'failed';
         }
         this.#calls.lookAgain();

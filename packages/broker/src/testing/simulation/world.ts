@@ -68,7 +68,7 @@ export async function drive(
     await world.cluster.scheduler.run(Promise.race([everything(), abandoned]), { limitMs: RUN_LIMIT_MS });
   } catch (error) {
     // An exception or a hang, caused by a bug in the broker or in the simulation.
-    violated(world, `the run broke off: ${(error as Error).stack ?? String(error)}`);
+    violated(world, `the run failed: ${(error as Error).stack ?? String(error)}`);
   }
 }
 
@@ -101,7 +101,7 @@ export function mayRetry(
   if (PASSING.has(code)) return true;
   if (world.cluster.lagging && LAGGING.has(code)) return true;
   if (!(expected as readonly number[]).includes(code))
-    violated(world, `${what} was answered with ${errorName(code)}`);
+    violated(world, `${what} failed with ${errorName(code)}`);
   return false;
 }
 

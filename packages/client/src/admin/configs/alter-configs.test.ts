@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { apply } from './alter-configs.ts';
 
-test('changes for a broker that only takes all settings at once', () => {
+test('applies set, delete, append and subtract for brokers without IncrementalAlterConfigs', () => {
   const values = new Map<string, string | null>([
     ['list', 'a,b'],
     ['gone', '1'],
@@ -16,7 +16,7 @@ test('changes for a broker that only takes all settings at once', () => {
   assert.deepEqual(Object.fromEntries(values), { list: 'a,c', kept: '2', new: '3' });
 });
 
-test('a list that the resource has not of its own begins with what holds for it', () => {
+test('a list operation starts from the inherited value', () => {
   const [, , append, subtract] = [0, 1, 2, 3];
   const values = new Map<string, string | null>();
   apply(values, { name: 'cleanup.policy', configOperation: append, value: 'compact' }, 'delete');

@@ -59,7 +59,7 @@ export function alterConfigs(
     const results = await askEach(
       door,
       {
-        what: 'changing settings',
+        what: 'altering configs',
         items,
         route: (some) => Promise.resolve(some.map(({ change }) => ({ target: resourceTarget(change) }))),
         send: async (target, some, request) => {
@@ -69,7 +69,7 @@ export function alterConfigs(
           return some.map(({ change }) => outcome(door, change, answers));
         },
         place: ({ change }) =>
-          change.type === 'topic' ? { topic: change.name } : { hint: `Asked about ${resourceText(change)}.` },
+          change.type === 'topic' ? { topic: change.name } : { hint: `The request was for ${resourceText(change)}.` },
       },
       options,
     );
@@ -108,9 +108,9 @@ function operations(change: ConfigChange): AlterableConfig[] {
   ];
   const names = new Set(all.map(({ name }) => name));
   if (all.length === 0)
-    throw clientError('INVALID_ARGUMENT', `nothing is to change for ${resourceText(change)}`);
+    throw clientError('INVALID_ARGUMENT', `no config changes were given for ${resourceText(change)}`);
   if (names.size < all.length)
-    throw clientError('INVALID_ARGUMENT', `a setting of ${resourceText(change)} is named twice`);
+    throw clientError('INVALID_ARGUMENT', `a config of ${resourceText(change)} is named twice`);
   return all;
 }
 
@@ -170,8 +170,8 @@ function refuseSecrets(
   if (secrets.length === 0) return;
   throw clientError(
     'UNSUPPORTED_BY_BROKER',
-    `${change.type} ${change.name} has secret settings (${secrets.join(', ')}), and this broker can only replace all settings at once, which would lose them`,
-    { hint: 'Change it with the tools of that Kafka, or upgrade to Kafka 2.3 or later.' },
+    `${change.type} ${change.name} has sensitive configs (${secrets.join(', ')}). This broker ` + 'supports only AlterConfigs, which would erase them',
+    { hint: 'Use the tools of that Kafka version, or upgrade to Kafka 2.3 or later.' },
   );
 }
 

@@ -84,7 +84,7 @@ export function describeConfigs(
     askEach<ConfigResource, ReadonlyMap<string, ConfigEntry>>(
       door,
       {
-        what: 'describing settings',
+        what: 'describing configs',
         items: resources,
         route: (some) => Promise.resolve(some.map((resource) => ({ target: resourceTarget(resource) }))),
         send: async (target, some, request) => {
@@ -120,7 +120,7 @@ export function describeConfigs(
         place: (resource) =>
           resource.type === 'topic'
             ? { topic: resource.name }
-            : { hint: `Asked about ${resourceText(resource)}.` },
+            : { hint: `The request was for ${resourceText(resource)}.` },
       },
       options,
     ),

@@ -26,7 +26,7 @@ export async function listConfigResources(
   const minVersion = types.length === 1 && types[0] === 'client-metrics' ? 0 : 1;
   return askOne(
     door,
-    'listing resources with settings',
+    'listing config resources',
     'any',
     async (target, request) => {
       const { message } = await door.ask(

@@ -32,7 +32,7 @@ export function resourceTypeNumber(type: ConfigResourceType): number {
   if (number === undefined) {
     throw clientError(
       'INVALID_ARGUMENT',
-      `\`type\` is one of ${RESOURCE_TYPES.join(', ')}, not ${JSON.stringify(type)}`,
+      `\`type\` must be one of ${RESOURCE_TYPES.join(', ')}, not ${JSON.stringify(type)}`,
     );
   }
   return number;
@@ -55,7 +55,7 @@ export function resourceTarget({ type, name }: ConfigResource): Target {
   if (!Number.isSafeInteger(id) || id < 0 || name === '') {
     throw clientError(
       'INVALID_ARGUMENT',
-      `a ${type} is named by the broker's id, not ${JSON.stringify(name)}`,
+      `the name of a ${type} resource must be a broker ID, not ${JSON.stringify(name)}`,
     );
   }
   return id;

@@ -18,12 +18,12 @@ export function topicName(topic: TopicName): string {
 
 export function nonEmpty(text: unknown, what: string): string {
   if (typeof text === 'string' && text !== '') return text;
-  throw clientError('INVALID_ARGUMENT', `${what} is wanted, this is ${JSON.stringify(text) ?? 'undefined'}`);
+  throw clientError('INVALID_ARGUMENT', `expected ${what}, got ${JSON.stringify(text) ?? 'undefined'}`);
 }
 
 export function integerFrom(value: unknown, low: number, what: string): number {
   if (Number.isSafeInteger(value) && (value as number) >= low) return value as number;
-  throw clientError('INVALID_ARGUMENT', `${what} is an integer from ${low} on, not ${String(value)}`);
+  throw clientError('INVALID_ARGUMENT', `${what} must be an integer of at least ${low}, not ${String(value)}`);
 }
 
 /** @throws KafkaError INVALID_ARGUMENT if the text is not a Kafka UUID */
@@ -31,7 +31,7 @@ export function uuidOf(text: string, what: string): Uint8Array {
   try {
     return uuidFromString(text);
   } catch (cause) {
-    throw clientError('INVALID_ARGUMENT', `${what} has 22 characters, this is ${JSON.stringify(text)}`, {
+    throw clientError('INVALID_ARGUMENT', `${what} must be a UUID of 22 characters, not ${JSON.stringify(text)}`, {
       cause,
     });
   }
@@ -42,7 +42,7 @@ export function oneOf<T extends string>(value: string, allowed: readonly T[], wh
   if (found !== undefined) return found;
   throw clientError(
     'INVALID_ARGUMENT',
-    `${what} is one of ${allowed.join(', ')}, not ${JSON.stringify(value)}`,
+    `${what} must be one of ${allowed.join(', ')}, not ${JSON.stringify(value)}`,
   );
 }
 

@@ -57,14 +57,14 @@ function job(
     items,
     send: (target: Target, some: readonly string[]) => {
       asked.push(`${JSON.stringify(target)}: ${some.join()}`);
-      const answer = answers.shift() ?? new Error('asked too often');
+      const answer = answers.shift() ?? new Error('too many requests');
       return answer instanceof Error ? Promise.reject(answer) : Promise.resolve(answer);
     },
     ...extra,
   };
 }
 
-test('one request a target, and only those are asked again that may succeed', async () => {
+test('sends one request per target and retries only retriable items', async () => {
   const { door, refreshes } = world();
   const asked: string[] = [];
   let leader = 1;
@@ -90,18 +90,18 @@ test('one request a target, and only those are asked again that may succeed', as
   assert.equal(results.get('c')?.error?.message, 'INVALID_TOPIC_EXCEPTION: why (topic c)');
 });
 
-test('a lost connection is tried again until the time is over, and then is the error', async () => {
+test('retries a lost connection until the timeout and then reports it', async () => {
   const { door, now } = world();
   const asked: string[] = [];
   const lost = clientError('CONNECTION_FAILED', 'lost', { retriable: true });
   const answers = Array.from({ length: 100 }, () => lost);
   const results = await askEach(door, job(['a'], asked, answers), { timeout: 2_000 });
   assert.equal(results.errors[0]?.code, 'CONNECTION_FAILED');
-  assert.ok(asked.length > 3 && asked.length < 10, `${asked.length} tries`);
+  assert.ok(asked.length > 3 && asked.length < 10, `${asked.length} attempts`);
   assert.ok(now() <= 2_000);
 });
 
-test("a broker's words are told without its own insides", async () => {
+test('strips the internal request dump from an error message', async () => {
   const insides = 'Request Request(processor=3, session=Session@2428a962, buffer=null, envelope=None)';
   const codes = [ErrorCode.CLUSTER_AUTHORIZATION_FAILED, ErrorCode.CLUSTER_AUTHORIZATION_FAILED];
   const answers = [`${insides} needs DESCRIBE permission.`, 'Not now, Request Request(1) needs it.'];
@@ -113,7 +113,7 @@ test("a broker's words are told without its own insides", async () => {
   );
 });
 
-test('what concerns all items ends the call', async () => {
+test('fails the entire call on an error that affects all items', async () => {
   const { door, close } = world();
   const old = clientError('UNSUPPORTED_BY_BROKER', 'too old');
   await assert.rejects(askEach(door, job(['a', 'b'], [], [old])), { code: 'UNSUPPORTED_BY_BROKER' });
@@ -126,7 +126,7 @@ test('what concerns all items ends the call', async () => {
   });
 });
 
-test('one thing is returned or thrown, several are results', async () => {
+test('returns or throws for a single item and returns Results for an array', async () => {
   const ask = oneOrMany((items: readonly string[]) =>
     Promise.resolve(
       new Results(

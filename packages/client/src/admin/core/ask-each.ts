@@ -188,11 +188,11 @@ async function askOnce<Item, Value>(
 const ANY: Route = { target: 'any' };
 const NO_ANSWER: Refusal = {
   errorCode: ErrorCode.UNKNOWN_SERVER_ERROR,
-  message: 'the broker left it out of its answer',
+  message: 'the response of the broker does not include this item',
 };
 
 function notAsked(what: string): KafkaError {
-  return clientError('TIMED_OUT', `${what}: there was no time to ask`, { retriable: true });
+  return clientError('TIMED_OUT', `${what}: timed out before the request was sent`, { retriable: true });
 }
 
 /** Whether the error is a temporary failure to reach a broker. */

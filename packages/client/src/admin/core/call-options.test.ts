@@ -5,7 +5,7 @@ import type { Clock } from '@moldau/runtime';
 
 import { partsOf } from './call-options.ts';
 
-test('the parts of a call share its time', () => {
+test('the steps of a call share one deadline', () => {
   let now = 5_000;
   const clock = { monotonic: () => now } as Clock;
   const parts = partsOf(clock, { timeout: 1_000 });

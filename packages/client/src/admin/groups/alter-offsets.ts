@@ -26,7 +26,7 @@ export interface OffsetToSet extends TopicPartition {
 const api = { request: offsetCommitRequest, response: offsetCommitResponse };
 /** The last version that uses topic names instead of topic IDs. */
 const NAMED = 9;
-const HINT = 'Offsets can be set only while the group has no members: stop its consumers first.';
+const HINT = 'Offsets can be set only while the group has no members. Stop its consumers first.';
 
 /**
  * The errors that a non-member gets while the group has members. Older brokers return REBALANCE_IN_PROGRESS

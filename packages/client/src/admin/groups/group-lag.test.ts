@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { lagOf } from './group-lag.ts';
 
-test('lag counts what is there between the committed offset and the end', () => {
+test('lag counts only the retained records between the committed offset and the end', () => {
   const committed = [
     { topic: 't', partition: 0, offset: 7, leaderEpoch: 1, metadata: 'm' },
     { topic: 't', partition: 1, offset: 2, leaderEpoch: -1, metadata: '' },

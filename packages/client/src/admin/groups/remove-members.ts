@@ -34,7 +34,7 @@ export async function removeMembers(
   const items = members === 'all' ? await allMembers(door, key, options) : members;
   for (const member of items) {
     if (!('instanceId' in member) && !('memberId' in member)) {
-      throw clientError('INVALID_ARGUMENT', 'a member is named by { instanceId } or { memberId }', {
+      throw clientError('INVALID_ARGUMENT', 'a member must be { instanceId } or { memberId }', {
         group: key,
       });
     }
@@ -90,7 +90,7 @@ async function oneByOne(
     if ('instanceId' in member) {
       outcomes.push({
         errorCode: ErrorCode.UNSUPPORTED_VERSION,
-        message: 'a member is removed by its instance id from Kafka 2.4 on',
+        message: 'removing a member by instance ID requires Kafka 2.4',
       });
       continue;
     }

@@ -79,7 +79,7 @@ export async function seekGroup(
       : [...new Set(Array.from(committed.values(), ({ topic }) => topic))]);
   const partitions = await chosenPartitions(door, chosen, call);
   if (partitions.length === 0) {
-    throw clientError('INVALID_ARGUMENT', 'the group has committed nothing: name the topics', { group });
+    throw clientError('INVALID_ARGUMENT', 'the group has no committed offsets, so the topics must be specified', { group });
   }
   const steps = await planned(door, partitions, target, committed, call);
   if (options.dryRun === true) return steps;
@@ -114,7 +114,7 @@ function startsOfShares(door: AdminDoor): KeptOffsets {
 function checkTarget(target: SeekTarget): void {
   if (target === 'earliest' || target === 'latest') return;
   if (typeof target === 'object' && target !== null) {
-    if ('time' in target) return void integerFrom(Number(target.time), 0, '`time` (ms since 1970)');
+    if ('time' in target) return void integerFrom(Number(target.time), 0, '`time` (ms since the Unix epoch)');
     if ('ago' in target) return void integerFrom(target.ago, 0, '`ago` (ms)');
     if ('offset' in target) return void integerFrom(target.offset, 0, '`offset`');
     if ('shift' in target) return void integerFrom(target.shift, Number.MIN_SAFE_INTEGER, '`shift`');
@@ -125,7 +125,7 @@ function checkTarget(target: SeekTarget): void {
   }
   throw clientError(
     'INVALID_ARGUMENT',
-    'a group seeks to earliest, latest, { time }, { ago }, { offset }, { shift } or { offsets }',
+    'the target must be earliest, latest, { time }, { ago }, { offset }, { shift } or { offsets }',
   );
 }
 
@@ -202,12 +202,12 @@ function wantedOffset(
   if ('offsets' in target) {
     const own = target.offsets.find((one) => one.topic === topic && one.partition === partition);
     if (own === undefined)
-      throw clientError('INVALID_ARGUMENT', '`offsets` has none for this partition', { topic, partition });
+      throw clientError('INVALID_ARGUMENT', '`offsets` has no entry for this partition', { topic, partition });
     return own.offset;
   }
   if ('shift' in target) {
     if (from === undefined) {
-      throw clientError('INVALID_ARGUMENT', 'nothing is committed to shift from', { topic, partition });
+      throw clientError('INVALID_ARGUMENT', 'there is no committed offset to shift from', { topic, partition });
     }
     return from + target.shift;
   }
@@ -234,6 +234,6 @@ function refuseActive({ group, members, state }: GroupDescription): void {
   throw brokerError(ErrorCode.NON_EMPTY_GROUP, {
     group,
     message: `the group is ${state} with ${members.length} member${members.length === 1 ? '' : 's'}`,
-    hint: 'Offsets can be set only while the group has no members: stop its consumers first.',
+    hint: 'Offsets can be set only while the group has no members. Stop its consumers first.',
   });
 }

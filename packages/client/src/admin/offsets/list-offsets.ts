@@ -146,11 +146,11 @@ export function listOffsets(
 
 function mark(at: OffsetWanted): { readonly timestamp: number; readonly minVersion: number } {
   if (typeof at === 'object') {
-    return { timestamp: integerFrom(Number(at.time), 0, '`time` (ms since 1970)'), minVersion: 0 };
+    return { timestamp: integerFrom(Number(at.time), 0, '`time` (ms since the Unix epoch)'), minVersion: 0 };
   }
   const found = MARKS[at] as (typeof MARKS)[keyof typeof MARKS] | undefined;
   if (found === undefined) {
-    throw clientError('INVALID_ARGUMENT', `an offset is one of ${Object.keys(MARKS).join(', ')} or { time }`);
+    throw clientError('INVALID_ARGUMENT', `\`at\` must be one of ${Object.keys(MARKS).join(', ')} or { time }`);
   }
   return found;
 }

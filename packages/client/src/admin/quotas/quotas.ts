@@ -119,18 +119,18 @@ function alterQuotas(door: AdminDoor): QuotasAdmin['alter'] {
         return entityName === undefined ? [] : [{ entityType, entityName }];
       });
       if (parts.length === 0)
-        throw clientError('INVALID_ARGUMENT', 'a quota is for a user, client-id or ip: `entity` has none');
+        throw clientError('INVALID_ARGUMENT', '`entity` must specify a user, client-id or ip');
       const ops = [
         ...Object.entries(set ?? {}).map(([key, value]) => ({ key, value, remove: false })),
         ...(remove ?? []).map((key) => ({ key, value: 0, remove: true })),
       ];
-      if (ops.length === 0) throw clientError('INVALID_ARGUMENT', 'no quota is to be set or removed');
+      if (ops.length === 0) throw clientError('INVALID_ARGUMENT', 'the change must set or remove at least one quota');
       return { given: entity, entity: parts, ops };
     });
     const results = await askEach<(typeof entries)[number], void>(
       door,
       {
-        what: 'changing quotas',
+        what: 'altering quotas',
         items: entries,
         route: (some) => Promise.resolve(some.map(() => ({ target: 'controller' as const }))),
         send: async (target, some, request) => {
@@ -166,6 +166,6 @@ function withChoice(
 ): string | null {
   if (message === null || !message.startsWith('Invalid configuration key ')) return message;
   return entity.some(({ entityType }) => entityType === 'ip')
-    ? `${message}: of an address it is connection_creation_rate.`
-    : `${message}: of users and client ids it is producer_byte_rate, consumer_byte_rate, request_percentage or controller_mutation_rate.`;
+    ? `${message}. The only quota for an IP address is connection_creation_rate.`
+    : `${message}. The quotas for users and client IDs are producer_byte_rate, consumer_byte_rate, ` + 'request_percentage and controller_mutation_rate.';
 }

@@ -35,7 +35,7 @@ export async function electLeaders(
   partitions: 'all' | readonly TopicPartition[],
   options: CallOptions = {},
 ): Promise<Results<TopicPartition, void>> {
-  const electionType = TYPES.indexOf(oneOf(type, TYPES, 'an election'));
+  const electionType = TYPES.indexOf(oneOf(type, TYPES, 'the election type'));
   const topicPartitions =
     partitions === 'all'
       ? null

@@ -98,7 +98,7 @@ export function aclsAdmin(door: AdminDoor): AclsAdmin {
     list: (filter = {}, options = {}) =>
       askOne(
         door,
-        'listing access rules',
+        'listing ACLs',
         'any',
         async (target, request) => {
           const { patternTypeFilter, ...rest } = filterOf(filter);
@@ -123,7 +123,7 @@ function createAcls(door: AdminDoor): OneOrMany<Acl, void, CallOptions> {
     askEach<Acl, void>(
       door,
       {
-        what: 'creating access rules',
+        what: 'creating ACLs',
         items: acls,
         route: (some) => Promise.resolve(some.map(() => ({ target: 'controller' as const }))),
         send: async (target, some, request) => {
@@ -155,7 +155,7 @@ function deleteAcls(door: AdminDoor): OneOrMany<AclFilter, readonly Required<Acl
     askEach<AclFilter, readonly Required<Acl>[]>(
       door,
       {
-        what: 'deleting access rules',
+        what: 'deleting ACLs',
         items: filters,
         route: (some) => Promise.resolve(some.map(() => ({ target: 'controller' as const }))),
         send: async (target, some, request) => {

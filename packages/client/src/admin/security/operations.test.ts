@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { operationsOf } from './operations.ts';
 
-test('a set of bits names the operations of its bits', () => {
+test('decodes a bit set of authorized operations', () => {
   // The value that Kafka 4.3 returns to a user with full access to a topic.
   assert.deepEqual(operationsOf(3_576), [
     'read',
@@ -15,6 +15,6 @@ test('a set of bits names the operations of its bits', () => {
     'alter-configs',
   ]);
   assert.deepEqual(operationsOf(0), []);
-  assert.equal(operationsOf(-2_147_483_648), undefined, 'nobody told');
-  assert.deepEqual(operationsOf((1 << 20) | (1 << 3)), ['read'], 'an operation of a later Kafka is left out');
+  assert.equal(operationsOf(-2_147_483_648), undefined, 'the broker omitted the operations');
+  assert.deepEqual(operationsOf((1 << 20) | (1 << 3)), ['read'], 'unknown operations are ignored');
 });

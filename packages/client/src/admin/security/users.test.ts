@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { saltPassword } from './users.ts';
 
-test('the salted password is that of RFC 7677 for its example', async () => {
+test('computes the salted password of the RFC 7677 example', async () => {
   // The example in RFC 7677 uses the password `pencil`, with the salt and iteration count of the first server
   // message.
   const salt = Buffer.from('W22ZaJ0SNY7soEsUEjb6gQ==', 'base64');

@@ -143,12 +143,12 @@ async function alter<Item extends { readonly name: string }>(
   options: CallOptions,
 ): ReturnType<typeof askEach<string, void>> {
   if (new Set(items.map(({ name }) => name)).size < items.length) {
-    throw clientError('INVALID_ARGUMENT', 'a user comes once in a call: Kafka refuses both otherwise');
+    throw clientError('INVALID_ARGUMENT', 'each user may occur only once per call');
   }
   const results = await askEach<Item, void>(
     door,
     {
-      what: 'changing users',
+      what: 'altering SCRAM credentials',
       items,
       route: (some) => Promise.resolve(some.map(() => ({ target: 'controller' as const }))),
       send: async (target, some, request) => {
@@ -175,7 +175,7 @@ async function upsertion(door: AdminDoor, given: UserToSet): Promise<ScramCreden
   const mechanism = given.mechanism ?? 'SCRAM-SHA-512';
   const iterations = integerFrom(given.iterations ?? MIN_ITERATIONS, MIN_ITERATIONS, '`iterations`');
   if (iterations > MAX_ITERATIONS) {
-    throw clientError('INVALID_ARGUMENT', `\`iterations\` is ${MAX_ITERATIONS} at most, not ${iterations}`);
+    throw clientError('INVALID_ARGUMENT', `\`iterations\` must be at most ${MAX_ITERATIONS}, not ${iterations}`);
   }
   const number = mechanismNumber(mechanism);
   const salt = door.cluster.random.bytes(SALT_BYTES);

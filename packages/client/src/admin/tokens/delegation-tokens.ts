@@ -205,6 +205,6 @@ function requester(type: string, name: string): string | undefined {
 function principal(text: string): { principalType: string; principalName: string } {
   const colon = text.indexOf(':');
   if (colon <= 0)
-    throw clientError('INVALID_ARGUMENT', `a principal is written User:name, not ${JSON.stringify(text)}`);
+    throw clientError('INVALID_ARGUMENT', `a principal must have the form User:name, not ${JSON.stringify(text)}`);
   return { principalType: text.slice(0, colon), principalName: text.slice(colon + 1) };
 }

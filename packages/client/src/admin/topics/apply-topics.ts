@@ -44,7 +44,7 @@ export async function applyTopics(
 }
 
 function checkDeclared(declared: readonly DeclaredTopic[]): void {
-  if (!Array.isArray(declared)) throw clientError('INVALID_ARGUMENT', 'topics to apply are given as a list');
+  if (!Array.isArray(declared)) throw clientError('INVALID_ARGUMENT', 'the declared topics must be an array');
   const names = new Set<string>();
   for (const { topic, partitions, replicationFactor } of declared) {
     if (names.has(topicName(topic)))

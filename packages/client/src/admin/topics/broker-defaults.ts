@@ -51,7 +51,7 @@ export async function withBrokerDefaults(
 function unreadable(cause?: KafkaError): KafkaError {
   return clientError(
     'UNSUPPORTED_BY_BROKER',
-    'brokers before Kafka 2.4 have no defaults for new topics, and the settings of this one cannot be read',
-    { cause, hint: 'Say how many `partitions` and which `replicationFactor` the topic is to have.' },
+    'brokers before Kafka 2.4 do not apply defaults to new topics, and the configs of this broker ' + 'cannot be read',
+    { cause, hint: 'Specify `partitions` and `replicationFactor` for the topic.' },
   );
 }

@@ -116,7 +116,7 @@ function creatable(given: NewTopic | string): CreatableTopic {
   if (byHand && (partitions !== undefined || replicationFactor !== undefined)) {
     throw clientError(
       'INVALID_ARGUMENT',
-      '`assignments` says all about partitions and replicas: leave `partitions` and `replicationFactor` out',
+      '`assignments` cannot be combined with `partitions` or `replicationFactor`',
     );
   }
   const configs = Object.entries(topic.configs ?? {}).map(([name, value]) => ({
@@ -144,7 +144,7 @@ function outcome(
   answer: CreatableTopicResult | undefined,
   validateOnly: boolean,
 ): Outcome<CreatedTopic> {
-  if (answer === undefined) return { errorCode: ErrorCode.UNKNOWN_SERVER_ERROR, message: 'not answered' };
+  if (answer === undefined) return { errorCode: ErrorCode.UNKNOWN_SERVER_ERROR, message: 'the response of the broker does not include this topic' };
   if (answer.errorCode !== 0) return { errorCode: answer.errorCode, message: answer.errorMessage };
   if (!validateOnly) door.topicMade(answer.name);
   return {

@@ -58,7 +58,7 @@ export function deleteTopics(door: AdminDoor): OneOrMany<TopicRef, void, CallOpt
               name === null ? uuidToString(response.topicId) === key : response.name === name,
             );
             if (answer === undefined)
-              return { errorCode: ErrorCode.UNKNOWN_SERVER_ERROR, message: 'not answered' };
+              return { errorCode: ErrorCode.UNKNOWN_SERVER_ERROR, message: 'the response of the broker does not include this topic' };
             if (answer.errorCode === 0) {
               if (answer.name !== null) door.topicDeleted(answer.name);
               return { value: undefined };

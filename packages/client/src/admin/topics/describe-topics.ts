@@ -90,7 +90,7 @@ export function describeTopics(
           const ids = some.filter((item) => item.byId).map((item) => item.text);
           const [named, identified] = await Promise.all([
             byName(door, target, names, options, request),
-            byId(door, target, ids, options, request),
+            describeById(door, target, ids, options, request),
           ]);
           return some.map((item) => (item.byId ? identified : named).get(item.text) ?? unknown(door, item));
         },
@@ -152,7 +152,7 @@ function following(
   ) {
     throw clientError(
       'PROTOCOL_ERROR',
-      `DescribeTopicPartitions stays at ${next.topicName}-${next.partitionIndex}`,
+      `the DescribeTopicPartitions cursor is stuck at ${next.topicName}-${next.partitionIndex}`,
     );
   }
   return next;
@@ -187,7 +187,7 @@ function addPage(
   found.set(name, { value: described({ ...topic, name }, all, options) });
 }
 
-async function byId(
+async function describeById(
   door: AdminDoor,
   target: Target,
   ids: readonly string[],

@@ -8,7 +8,7 @@ const existing = (replicas: number[][], configs: Record<string, string> = {}): E
   configs: new Map(Object.entries(configs)),
 });
 
-test('a topic that is missing is created; one that is to be absent is deleted', () => {
+test('creates a missing topic and deletes a topic that is declared absent', () => {
   const declared = { topic: 't', partitions: 3, configs: { 'retention.ms': 5, other: null } };
   assert.deepEqual(topicPlan(declared, undefined, [1]), [
     {
@@ -25,7 +25,7 @@ test('a topic that is missing is created; one that is to be absent is deleted', 
   assert.deepEqual(topicPlan({ topic: 't', absent: true }, undefined, [1]), []);
 });
 
-test('more partitions are added, fewer are refused', () => {
+test('adds partitions and rejects a lower partition count', () => {
   assert.deepEqual(topicPlan({ topic: 't', partitions: 3 }, existing([[1]]), [1]), [
     { step: 'add-partitions', topic: 't', from: 1, to: 3 },
   ]);
@@ -33,7 +33,7 @@ test('more partitions are added, fewer are refused', () => {
   assert.equal(step?.step, 'refused');
 });
 
-test('settings that are not named stay, unless told otherwise', () => {
+test('keeps undeclared configs unless removeOtherConfigs is set', () => {
   const topic = existing([[1]], { a: '1', b: '2', c: '3' });
   const declared = { topic: 't', configs: { a: 1, b: 5, c: null, d: null } };
   const wanted = [
@@ -48,7 +48,7 @@ test('settings that are not named stay, unless told otherwise', () => {
   );
 });
 
-test('replicas are added where there are fewest, and the leader stays', () => {
+test('adds replicas on the least loaded brokers and keeps the preferred leader', () => {
   const steps = topicPlan({ topic: 't', replicationFactor: 2 }, existing([[1], [1], [2, 3]]), [1, 2, 3, 4]);
   assert.deepEqual(steps, [
     { step: 'reassign', topic: 't', partition: 0, from: [1], to: [1, 4] },
@@ -63,7 +63,7 @@ test('replicas are added where there are fewest, and the leader stays', () => {
   assert.equal(topicPlan({ topic: 't', replicationFactor: 3 }, existing([[1]]), [1])[0]?.step, 'refused');
 });
 
-test('after a plan was done, nothing more is to do', () => {
+test('the plan is empty after it has been applied', () => {
   const config = fc.option(fc.nat(3), { nil: null });
   const declared = fc.record({
     topic: fc.constant('t'),

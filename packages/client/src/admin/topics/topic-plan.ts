@@ -93,7 +93,7 @@ function partitionSteps({ topic, partitions }: DeclaredTopic, { replicas }: Exis
   const from = replicas.length;
   if (partitions === undefined || partitions === from) return [];
   if (partitions > from) return [{ step: 'add-partitions', topic, from, to: partitions }];
-  const why = `it has ${from} partitions, and a topic cannot have fewer than before (${partitions} declared): delete and create it, or declare ${from}`;
+  const why = `it has ${from} partitions, and the count cannot be reduced to ${partitions}. Declare ${from}, ` + 'or delete and recreate the topic';
   return [{ step: 'refused', topic, why }];
 }
 
@@ -106,7 +106,7 @@ function replicaSteps(
   const differing = replicas.some((own) => own.length !== replicationFactor);
   if (!differing) return [];
   if (replicationFactor > brokers.length) {
-    const why = `${replicationFactor} replicas are declared, but there are ${brokers.length} brokers`;
+    const why = `the replication factor ${replicationFactor} exceeds the number of brokers (${brokers.length})`;
     return [{ step: 'refused', topic, why }];
   }
   const load = new Map(brokers.map((broker) => [broker, 0]));

@@ -75,5 +75,5 @@ async function producerAt(
   const producers = await describeProducers(door)({ topic, partition }, options);
   const found = producers.find(({ transactionStart }) => transactionStart === startOffset);
   if (found !== undefined) return found;
-  throw clientError('INVALID_ARGUMENT', `no open transaction begins at ${startOffset}`, { topic, partition });
+  throw clientError('INVALID_ARGUMENT', `no open transaction starts at offset ${startOffset}`, { topic, partition });
 }

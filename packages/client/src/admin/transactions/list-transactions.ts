@@ -69,7 +69,7 @@ export async function listTransactions(
       if (answer.unknownStateFilters.length > 0) {
         throw clientError(
           'INVALID_ARGUMENT',
-          `no such transaction states: ${answer.unknownStateFilters.join(', ')}`,
+          `unknown transaction states: ${answer.unknownStateFilters.join(', ')}`,
         );
       }
       return {

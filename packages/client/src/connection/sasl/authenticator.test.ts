@@ -105,9 +105,9 @@ function beat({ scheduler: { clock } }: World, connection: KafkaConnection): Pro
   });
 }
 
-describe('a login', () => {
+describe('authentication', () => {
   story(
-    'is made anew before the session ends, while requests wait and those in flight are answered (KIP-368)',
+    'is repeated before the session expires, and blocks only new requests (KIP-368)',
     async ({ world, broker, said, open }) => {
       const connection = await open(PLAIN);
       assert.deepEqual(said, ['\0alice\0secret']);
@@ -117,7 +117,7 @@ describe('a login', () => {
         return undefined;
       });
       await world.sleep(8_400);
-      assert.equal(kept.length, 0, 'not before 85 % of its life');
+      assert.equal(kept.length, 0, 'not before 85% of the session lifetime');
       const beats: Promise<unknown>[] = [];
       while (kept.length === 0) {
         beats.push(beat(world, connection));
@@ -126,14 +126,14 @@ describe('a login', () => {
       const came = broker.asked.filter((api) => api === 'Heartbeat').length;
       beats.push(beat(world, connection));
       await world.sleep(100);
-      assert.equal(broker.asked.filter((api) => api === 'Heartbeat').length, came, 'held back');
+      assert.equal(broker.asked.filter((api) => api === 'Heartbeat').length, came, 'new requests are queued');
       kept[0]!();
       await Promise.all(beats);
       assert.equal(broker.accepted, 1);
     },
   );
 
-  story('that is refused the second time ends the connection', async ({ world, broker, open }) => {
+  story('closes the connection if reauthentication fails', async ({ world, broker, open }) => {
     const connection = await open(PLAIN);
     broker.on(AUTHENTICATE, () =>
       newSaslAuthenticateResponse({ errorCode: ErrorCode.SASL_AUTHENTICATION_FAILED }),
@@ -143,7 +143,7 @@ describe('a login', () => {
     await assert.rejects(beat(world, connection), { code: 'SASL_AUTHENTICATION_FAILED', retriable: false });
   });
 
-  story('says which mechanisms the broker has', async ({ world, broker, open }) => {
+  story('lists the broker\'s mechanisms if the configured one is unsupported', async ({ world, broker, open }) => {
     broker.on(HANDSHAKE, () =>
       newSaslHandshakeResponse({
         errorCode: ErrorCode.UNSUPPORTED_SASL_MECHANISM,
@@ -159,7 +159,7 @@ describe('a login', () => {
     assert.equal(broker.connections.size, 0);
   });
 
-  story('never shows the password', async ({ broker, open }) => {
+  story('never includes the password in an error', async ({ broker, open }) => {
     broker.on(AUTHENTICATE, () =>
       newSaslAuthenticateResponse({
         errorCode: ErrorCode.SASL_AUTHENTICATION_FAILED,
@@ -167,13 +167,13 @@ describe('a login', () => {
       }),
     );
     await assert.rejects(open(PLAIN), (error: Error) => {
-      assert.match(error.message, /refused user alice \(PLAIN\): no such user/);
+      assert.match(error.message, /rejected user alice \(PLAIN\): no such user/);
       assert.doesNotMatch(error.message, /secret/);
       return true;
     });
   });
 
-  story('with a token asks for one when the last is about to expire', async ({ world, said, open }) => {
+  story('requests a new token when the cached one is about to expire', async ({ world, said, open }) => {
     let asked = 0;
     const token = (): OauthToken => ({
       value: `token-${++asked}`,
@@ -184,10 +184,10 @@ describe('a login', () => {
     await open(sasl);
     await world.sleep(60_000);
     assert.equal(said[0], 'n,,\u0001auth=Bearer token-1\u0001logicalCluster=lkc-1\u0001\u0001');
-    assert.equal(new Set(said).size, 2, 'one token for many logins');
+    assert.equal(new Set(said).size, 2, 'a token is reused until it nears expiry');
   });
 
-  story('with a token callback that fails may be tried again', async ({ open }) => {
+  story('fails with a retriable error if the token callback throws', async ({ open }) => {
     const token = (): OauthToken => {
       throw new Error('the identity provider is down');
     };
@@ -199,7 +199,7 @@ describe('a login', () => {
   });
 
   story(
-    'with a token callback that never settles fails in time, names it, and keeps no other login waiting',
+    'times out a hung token callback without blocking later connections',
     async ({ world, open }) => {
       let calls = 0;
       const token = (): Promise<OauthToken> =>
@@ -208,7 +208,7 @@ describe('a login', () => {
       const late = {
         code: 'CONNECTION_FAILED',
         retriable: true,
-        message: /OAUTHBEARER token callback did not settle within 500 ms.*`token` function given to `sasl`/,
+        message: /OAUTHBEARER token callback did not settle within 500 ms.*`sasl\.token` function/,
       };
       await Promise.all([assert.rejects(open(sasl), late), assert.rejects(open(sasl), late)]);
       await world.sleep(500);
@@ -218,7 +218,7 @@ describe('a login', () => {
   );
 
   story(
-    'anew whose token callback never settles ends the connection, which would wait for ever',
+    'closes the connection if the token callback hangs during reauthentication',
     async ({ world, open }) => {
       let calls = 0;
       const token = (): Promise<OauthToken> =>
@@ -233,7 +233,7 @@ describe('a login', () => {
   );
 
   story(
-    'with a token that comes too late for its own login serves those that follow',
+    'caches a token that arrives after the timeout',
     async ({ world, open }) => {
       let calls = 0;
       let give: (token: OauthToken) => void = () => {};
@@ -251,7 +251,7 @@ describe('a login', () => {
   );
 
   story(
-    'of the application’s own says what that says, message by message',
+    'relays the messages of a custom mechanism',
     async ({ broker, said, open }) => {
       const heard: string[] = [];
       broker.on<SaslAuthenticateRequest, SaslAuthenticateResponse>(AUTHENTICATE, ({ authBytes }) => {
@@ -274,7 +274,7 @@ describe('a login', () => {
     },
   );
 
-  story('of the application’s own that throws is not tried again', async ({ open }) => {
+  story('fails permanently if a custom mechanism throws', async ({ open }) => {
     const login = (where: 'exchange' | 'first' | 'next'): SaslOptions => {
       const fail = (at: string): void => {
         if (at === where) throw new Error(`no ${at}`);
@@ -302,7 +302,7 @@ describe('a login', () => {
     }
   });
 
-  story('of options that cannot be used is refused at once', async ({ open }) => {
+  story('rejects invalid options synchronously', async ({ open }) => {
     const refused = (sasl: object): void => {
       assert.throws(() => open(sasl as SaslOptions), { code: 'INVALID_ARGUMENT' });
     };

@@ -46,7 +46,7 @@ export class Authenticator {
    * @param tokenTimeout timeout of the token callback, in ms
    * @throws KafkaError INVALID_ARGUMENT if the SASL options are invalid
    */
-  // oxlint-disable-next-line eslint/max-params -- put together in one place
+  // oxlint-disable-next-line eslint/max-params -- constructed in one place
   constructor(options: SaslOptions, clock: Clock, random: Random, tokenTimeout: number) {
     checkOptions(options);
     this.#tokenTimeout = tokenTimeout;
@@ -69,17 +69,17 @@ export class Authenticator {
    */
   async login(connection: KafkaConnection): Promise<number> {
     const { host, port } = connection.options;
-    const login = await this.#begin(`${host}:${port}`);
+    const sasl = await this.#begin(`${host}:${port}`);
     await this.#handshake(connection);
     const range = connection.versions!;
     const { apiKey, lowestVersion: min, highestVersion: max } = saslAuthenticateRequest;
     const version = range.highest(apiKey, min, max);
     if (version === undefined) throw range.unsupported({ apiKey, min, max }, connection.name);
-    let message: Uint8Array | undefined = login.first();
+    let message: Uint8Array | undefined = sasl.first();
     let lifetime = 0;
     for (let count = 0; message !== undefined; count++) {
       if (count === MAX_MESSAGES) {
-        throw clientError('PROTOCOL_ERROR', 'the login does not come to an end', { broker: connection.name });
+        throw clientError('PROTOCOL_ERROR', `the SASL exchange did not finish within ${MAX_MESSAGES} messages`, { broker: connection.name });
       }
       const answer: {
         errorCode: number;
@@ -95,7 +95,7 @@ export class Authenticator {
       );
       if (answer.errorCode !== 0) throw this.#refused(connection, answer.errorCode, answer.errorMessage);
       lifetime = answer.sessionLifetimeMs;
-      message = await login.next(answer.authBytes);
+      message = await sasl.next(answer.authBytes);
     }
     return lifetime;
   }
@@ -150,7 +150,7 @@ export class Authenticator {
         {
           retriable: true,
           cause,
-          hint: 'The error comes from the `token` function given to `sasl`.',
+          hint: 'The error was thrown by the `sasl.token` function.',
         },
       );
     }
@@ -175,15 +175,15 @@ export class Authenticator {
         retriable: false,
         hint: mechanisms.some((each) => MECHANISMS.includes(each))
           ? 'Set `sasl.mechanism` to one of these.'
-          : 'None of these is known to this client.',
+          : 'This client has no built-in support for any of these.',
       });
     }
     if (errorCode === ErrorCode.ILLEGAL_SASL_STATE) {
       throw brokerError(errorCode, {
-        message: 'the broker asks for no login on this port',
+        message: 'the broker does not use SASL on this port',
         broker,
         retriable: false,
-        hint: 'Leave `sasl` out, or use the port of the SASL listener.',
+        hint: 'Remove the `sasl` option, or use the port of the SASL listener.',
       });
     }
     throw brokerError(errorCode, { broker, retriable: false });
@@ -192,18 +192,18 @@ export class Authenticator {
   #refused(connection: KafkaConnection, errorCode: number, message: string | null): KafkaError {
     const options = this.#options;
     const who =
-      'username' in options ? `user ${options.username}` : 'token' in options ? 'the token' : 'the login';
+      'username' in options ? `user ${options.username}` : 'token' in options ? 'the token' : 'the credentials';
     // Do not reuse a rejected token.
     this.#token = undefined;
     const said = message === null || message === '' ? '' : `: ${message}`;
     return brokerError(errorCode, {
-      message: `the broker refused ${who} (${options.mechanism})${said}`,
+      message: `the broker rejected ${who} (${options.mechanism})${said}`,
       broker: connection.name,
       retriable: false,
       hint:
         'token' in options
-          ? "Check the token's issuer, audience and time against the broker's settings."
-          : 'Check user name, password and mechanism: each mechanism has passwords of its own.',
+          ? 'Check the token\'s issuer, audience and expiry against the broker\'s configuration.'
+          : 'Check the user name, password and mechanism. Each mechanism has its own credentials.',
     });
   }
 }
@@ -214,7 +214,7 @@ function lateToken(timeout: number): KafkaError {
     `the OAUTHBEARER token callback did not settle within ${timeout} ms`,
     {
       retriable: true,
-      hint: 'The `token` function given to `sasl` has to resolve or reject within `connectTimeout`: give the requests it makes a time-out of their own.',
+      hint: 'The `sasl.token` function must resolve or reject within `connectTimeout`. Add a timeout to ' + 'the requests that it makes.',
     },
   );
 }
@@ -226,11 +226,11 @@ async function guarded(options: CustomLogin, broker: string): Promise<SaslExchan
       return await call();
     } catch (cause) {
       throw brokerError(ErrorCode.SASL_AUTHENTICATION_FAILED, {
-        message: `the login (${options.mechanism}) failed: ${(cause as Error)?.message ?? String(cause)}`,
+        message: `authentication (${options.mechanism}) failed: ${(cause as Error)?.message ?? String(cause)}`,
         broker,
         retriable: false,
         cause,
-        hint: 'The error comes from the `exchange` function given to `sasl`.',
+        hint: 'The error was thrown by the `sasl.exchange` function.',
       });
     }
   };
@@ -244,22 +244,22 @@ function checkOptions(options: SaslOptions): void {
     if (typeof options.exchange === 'function' && typeof options.mechanism === 'string') return;
     throw clientError(
       'INVALID_ARGUMENT',
-      '`sasl.mechanism` and `sasl.exchange` are both needed for a login of your own',
+      'a custom mechanism requires both `sasl.mechanism` and `sasl.exchange`',
       {
-        hint: 'Give `exchange: (broker) => ({ first: () => bytes, next: async (challenge) => bytes or undefined })`.',
+        hint: 'Pass `exchange: (broker) => ({ first: () => bytes, next: async (challenge) => bytes or undefined })`.',
       },
     );
   }
   const { mechanism } = options as { readonly mechanism: string };
   if (!MECHANISMS.includes(mechanism)) {
-    throw clientError('INVALID_ARGUMENT', `\`sasl.mechanism\` is ${mechanism}`, {
-      hint: `It is one of ${MECHANISMS.join(', ')}, in capital letters.`,
+    throw clientError('INVALID_ARGUMENT', `unsupported \`sasl.mechanism\` ${mechanism}`, {
+      hint: `Use one of ${MECHANISMS.join(', ')}, in upper case.`,
     });
   }
   if (options.mechanism === 'OAUTHBEARER') {
     if (typeof options.token !== 'function') {
-      throw clientError('INVALID_ARGUMENT', '`sasl.token` is no function', {
-        hint: 'Give `token: async () => ({ value, expiresAt })`.',
+      throw clientError('INVALID_ARGUMENT', '`sasl.token` must be a function', {
+        hint: 'Pass `token: async () => ({ value, expiresAt })`.',
       });
     }
   } else if (

@@ -13,15 +13,15 @@ const SEPARATOR = '\u0001';
 /** @throws KafkaError INVALID_ARGUMENT if the token or an extension contains invalid characters */
 export function oauthBearer({ value, extensions = {} }: OauthToken): SaslExchange {
   if (typeof value !== 'string' || !/^[-._~+/A-Za-z0-9]+=*$/.test(value)) {
-    throw clientError('INVALID_ARGUMENT', 'the OAUTHBEARER token callback gave no bearer token', {
-      hint: '`token()` must return `{ value }` with the token alone, without the word `Bearer`.',
+    throw clientError('INVALID_ARGUMENT', 'the OAUTHBEARER token callback returned an invalid token', {
+      hint: '`token()` must return `{ value }` with only the token, without the `Bearer` prefix.',
     });
   }
   let message = `n,,${SEPARATOR}auth=Bearer ${value}${SEPARATOR}`;
   for (const [key, text] of Object.entries(extensions)) {
     if (!/^[A-Za-z]+$/.test(key) || key === 'auth' || !/^[\x20-\x7e\t\r\n]*$/.test(text)) {
-      throw clientError('INVALID_ARGUMENT', `\`${key}\` cannot be an OAUTHBEARER extension`, {
-        hint: 'Keys are letters (but not `auth`); values are printable ASCII.',
+      throw clientError('INVALID_ARGUMENT', `invalid OAUTHBEARER extension \`${key}\``, {
+        hint: 'Keys must consist of letters and must not be `auth`. Values must be printable ASCII.',
       });
     }
     message += `${key}=${text}${SEPARATOR}`;

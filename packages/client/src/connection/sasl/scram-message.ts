@@ -19,10 +19,10 @@ export function parseServerFirst(message: string): ServerFirst {
   const nonce = attribute('r', r);
   const salt = base64(attribute('s', s));
   const iterations = attribute('i', i);
-  if (!/^[\x21-\x2b\x2d-\x7e]+$/.test(nonce)) throw malformed('its nonce is not printable');
-  if (salt.length === 0) throw malformed('it has no salt');
-  if (!/^[1-9][0-9]{0,8}$/.test(iterations)) throw malformed('its number of iterations is none');
-  if (rest.some((each) => !/^[A-Za-z]=/.test(each))) throw malformed('an extension is none');
+  if (!/^[\x21-\x2b\x2d-\x7e]+$/.test(nonce)) throw malformed('the nonce is not printable');
+  if (salt.length === 0) throw malformed('the salt is empty');
+  if (!/^[1-9][0-9]{0,8}$/.test(iterations)) throw malformed('the iteration count is invalid');
+  if (rest.some((each) => !/^[A-Za-z]=/.test(each))) throw malformed('an extension is invalid');
   return { nonce, salt, iterations: Number(iterations) };
 }
 
@@ -45,7 +45,7 @@ export function saslName(name: string): string {
 function attribute(letter: string, text: string | undefined): string {
   if (text?.startsWith(`${letter}=`) !== true) {
     throw malformed(
-      `\`${letter}=\` was expected where it has ${text === undefined ? 'nothing' : JSON.stringify(text.slice(0, 20))}`,
+      `\`${letter}=\` was expected, got ${text === undefined ? 'nothing' : JSON.stringify(text.slice(0, 20))}`,
     );
   }
   return text.slice(2);
@@ -53,10 +53,10 @@ function attribute(letter: string, text: string | undefined): string {
 
 function base64(text: string): Buffer {
   if (!/^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/.test(text))
-    throw malformed('it has something that is not base64');
+    throw malformed('a value is not valid base64');
   return Buffer.from(text, 'base64');
 }
 
 function malformed(why: string): KafkaError {
-  return clientError('PROTOCOL_ERROR', `the broker's SCRAM message cannot be read: ${why}`);
+  return clientError('PROTOCOL_ERROR', `malformed SCRAM message from the broker: ${why}`);
 }

@@ -51,7 +51,7 @@ function server(hash: ScramHash, password: string, iterations: number) {
 }
 
 describe('SCRAM', () => {
-  it('speaks as in the example of RFC 7677', async () => {
+  it('matches the example in RFC 7677', async () => {
     const login = rfc();
     assert.equal(text(login.first()), RFC.first);
     assert.equal(text(await login.next(bytes(RFC.serverFirst))), RFC.final);
@@ -59,7 +59,7 @@ describe('SCRAM', () => {
   });
 
   for (const hash of ['sha256', 'sha512'] as const) {
-    it(`logs in with ${hash}, with any name and password, and a nonce of its own each time`, async () => {
+    it(`authenticates with ${hash}, with special characters and a fresh nonce each time`, async () => {
       const random = new SeededRandom(7);
       const nonces = new Set<string>();
       for (const [username, password] of [
@@ -79,18 +79,18 @@ describe('SCRAM', () => {
   }
 
   const refused: [string, string, RegExp][] = [
-    ['a nonce that is not built on ours', 'r=other,s=c2FsdA==,i=4096', /nonce/],
-    ['a nonce without a part of its own', `r=${RFC.nonce},s=c2FsdA==,i=4096`, /nonce/],
-    ['few iterations', `r=${RFC.nonce}x,s=c2FsdA==,i=4095`, /4095 iterations.*more iterations/],
-    ['endless iterations', `r=${RFC.nonce}x,s=c2FsdA==,i=99999999`, /99999999 iterations/],
+    ['a nonce that does not extend the client nonce', 'r=other,s=c2FsdA==,i=4096', /nonce/],
+    ['a nonce without a server part', `r=${RFC.nonce},s=c2FsdA==,i=4096`, /nonce/],
+    ['too few iterations', `r=${RFC.nonce}x,s=c2FsdA==,i=4095`, /4095 iterations.*more iterations/],
+    ['too many iterations', `r=${RFC.nonce}x,s=c2FsdA==,i=99999999`, /99999999 iterations/],
     ['a mandatory extension', `m=x,r=${RFC.nonce}x,s=c2FsdA==,i=4096`, /`r=` was expected/],
   ];
   for (const [what, message, error] of refused) {
-    it(`refuses ${what}`, () =>
+    it(`rejects ${what}`, () =>
       assert.rejects(rfc().next(bytes(message)), { code: 'PROTOCOL_ERROR', message: error }));
   }
 
-  it('refuses a broker that does not know the password, and one that refuses us', async () => {
+  it('fails on a wrong server signature or a server error', async () => {
     for (const [final, message] of [
       ['v=7rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=', /signature is wrong/],
       ['v=', /signature is wrong/],
@@ -102,7 +102,7 @@ describe('SCRAM', () => {
     }
   });
 
-  it('understands or refuses whatever the broker says', () => {
+  it('parses or rejects any server message', () => {
     const piece = fc.oneof(
       fc.constantFrom('r=', 's=', 'i=', 'v=', 'e=', ',', 'QUJD', '4096', '='),
       fc.string(),

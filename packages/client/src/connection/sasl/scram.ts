@@ -95,7 +95,7 @@ export function scramWithNonce(
     first: () => Buffer.from(`n,,${bare}`),
     async next(challenge) {
       const text = Buffer.from(challenge).toString('utf8');
-      if (done) throw clientError('PROTOCOL_ERROR', 'the broker goes on with SCRAM after its end');
+      if (done) throw clientError('PROTOCOL_ERROR', 'the broker sent a SCRAM message after the exchange ended');
       if (expected === undefined) {
         const message = parseServerFirst(text);
         refuseUnsafe(message, nonce);
@@ -110,30 +110,30 @@ export function scramWithNonce(
 
 function refuseUnsafe(message: ServerFirst, nonce: string): void {
   if (!message.nonce.startsWith(nonce) || message.nonce.length === nonce.length) {
-    throw clientError('PROTOCOL_ERROR', "the broker's SCRAM nonce is not built on the client's", {
-      hint: 'Somebody may be between the client and the broker.',
+    throw clientError('PROTOCOL_ERROR', 'the broker\'s SCRAM nonce does not extend the client\'s nonce', {
+      hint: 'This may be a man-in-the-middle attack.',
     });
   }
   const { iterations } = message;
   if (iterations < MIN_ITERATIONS || iterations > MAX_ITERATIONS) {
     throw clientError(
       'PROTOCOL_ERROR',
-      `the broker asks for ${iterations} iterations of SCRAM; between ${MIN_ITERATIONS} and ${MAX_ITERATIONS} are accepted`,
-      { hint: 'Set the password of the user again with more iterations, such as 8192.' },
+      `the broker requested ${iterations} iterations for SCRAM; the client accepts ${MIN_ITERATIONS} ` + `to ${MAX_ITERATIONS}`,
+      { hint: 'Reset the user\'s password with more iterations, such as 8192.' },
     );
   }
 }
 
 function checkSignature(final: { signature: Buffer } | { error: string }, expected: Buffer): void {
   if ('error' in final) {
-    throw clientError('PROTOCOL_ERROR', `the broker refused the SCRAM login: ${final.error}`);
+    throw clientError('PROTOCOL_ERROR', `the broker rejected SCRAM authentication: ${final.error}`);
   }
   if (final.signature.length !== expected.length || !crypto().timingSafeEqual(final.signature, expected)) {
     throw clientError(
       'PROTOCOL_ERROR',
-      "the broker's SCRAM signature is wrong: it does not know the password",
+      'the broker\'s SCRAM signature is wrong, so it does not have this user\'s credentials',
       {
-        hint: 'Somebody may be between the client and the broker.',
+        hint: 'This may be a man-in-the-middle attack.',
       },
     );
   }

@@ -119,8 +119,8 @@ export class Committer {
   async #send(offsets: readonly OffsetToCommit[], signal: AbortSignal | undefined): Promise<void> {
     const store = this.#options.offsets;
     if (store === undefined) {
-      throw clientError('INVALID_STATE', 'a consumer without a group has nowhere to commit to', {
-        hint: 'Give the consumer a `group`.',
+      throw clientError('INVALID_STATE', 'a consumer without a group cannot commit offsets', {
+        hint: 'Set the `group` option.',
       });
     }
     await store.commit(offsets, signal);

@@ -137,7 +137,7 @@ export class BufferedSource implements RecordSource {
     if (raw !== undefined) return raw;
     throw clientError(
       'INVALID_STATE',
-      'the bytes of a record are known until it is done, or its partition taken away',
+      'the raw record is no longer available because it was processed or its partition was revoked',
       {
         topic: record.topic,
         partition: record.partition,
@@ -300,6 +300,6 @@ function checkMax(maxRecords: number): void {
   if (Number.isInteger(maxRecords) && maxRecords > 0) return;
   throw clientError(
     'INVALID_ARGUMENT',
-    `at most ${maxRecords} records: it has to be a positive whole number`,
+    `the maximum number of records must be a positive integer, got ${maxRecords}`,
   );
 }

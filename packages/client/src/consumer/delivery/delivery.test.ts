@@ -32,7 +32,7 @@ async function read(consumer: Consumer, until: string, then: () => void = () => 
 }
 
 void describe('a loop', () => {
-  story('that is left begins the next one with what was in hand', async ({ partition, client, commits }) => {
+  story('that exits redelivers its current record to the next loop', async ({ partition, client, commits }) => {
     partition.write('a', 'b', 'c', 'd');
     const consumer = consume(client);
     assert.equal(await read(consumer, 'b'), 'a b');
@@ -42,7 +42,7 @@ void describe('a loop', () => {
   });
 
   story(
-    'that seeks and is left begins the next one where it sought to',
+    'that seeks and exits starts the next loop at the seek target',
     async ({ partition, client, commits }) => {
       partition.write('a', 'b', 'c', 'd');
       const consumer = consume(client);
@@ -55,7 +55,7 @@ void describe('a loop', () => {
     },
   );
 
-  story('that pauses and is left goes on with what was in hand', async ({ world, partition, client }) => {
+  story('that pauses and exits redelivers its current record after resume', async ({ world, partition, client }) => {
     partition.write('a', 'b', 'c');
     const consumer = consume(client);
     assert.equal(await read(consumer, 'b', () => consumer.pause([AT])), 'a b');
@@ -66,7 +66,7 @@ void describe('a loop', () => {
   });
 
   story(
-    'commits what it asked for the next of, never what is in hand',
+    'commits a record only after the next one is requested',
     async ({ world, partition, client, commits }) => {
       partition.write('a', 'b', 'c');
       const consumer = consume(client, { autoCommit: { interval: 100 } });
@@ -86,7 +86,7 @@ void describe('a loop', () => {
   );
 
   story(
-    'whose commit fails commits with the next one',
+    'retries a failed auto-commit at the next interval',
     async ({ world, partition, client, commits, refusals }) => {
       partition.write('a', 'b');
       const consumer = consume(client, { autoCommit: { interval: 100 } });
@@ -102,9 +102,9 @@ void describe('a loop', () => {
   );
 });
 
-void describe('the stream of a partition', () => {
+void describe('a partition stream', () => {
   story(
-    'that goes on when another loop begins is over, and its record in hand comes again',
+    'ends when another loop starts, and its current record is redelivered',
     async ({ partition, client, commits }) => {
       partition.write('a', 'b', 'c');
       const consumer = consume(client);
@@ -121,8 +121,8 @@ void describe('the stream of a partition', () => {
   );
 });
 
-void describe('a run that has ended', () => {
-  story('leaves no partition on hold for who reads next', async ({ world, partition, client }) => {
+void describe('a finished run()', () => {
+  story('releases held partitions for the next reader', async ({ world, partition, client }) => {
     partition.write('a', 'b', 'c');
     const consumer = consume(client);
     const over = new AbortController();
@@ -136,7 +136,7 @@ void describe('a run that has ended', () => {
     assert.equal(await Promise.race([read(consumer, 'c'), world.sleep(5_000)]), 'b c');
   });
 
-  story('of a consumer without a group has nothing to commit', async ({ partition, client }) => {
+  story('commits nothing if the consumer has no group', async ({ partition, client }) => {
     partition.write('a');
     const consumer = createConsumer(client, { assign: [AT], from: 'earliest' });
     const over = new AbortController();
@@ -145,8 +145,8 @@ void describe('a run that has ended', () => {
   });
 });
 
-void describe('a log that is cut under a loop', () => {
-  story('does not commit what is in hand', async ({ world, cluster, partition, client, commits }) => {
+void describe('log truncation during a loop', () => {
+  story('does not commit the current record', async ({ world, cluster, partition, client, commits }) => {
     partition.write('a', 'b', 'c');
     partition.write('gone');
     const consumer = consume(client, { autoCommit: { interval: 100 } });
@@ -171,7 +171,7 @@ void describe('a log that is cut under a loop', () => {
     partition.write('d');
     await world.sleep(5_000);
     assert.ok(cluster.asked('OffsetForLeaderEpoch').length > 0);
-    assert.equal(commits.at(-1), 0, 'a is in hand');
+    assert.equal(commits.at(-1), 0, 'a is still being processed');
     const values: string[] = [];
     for (;;) {
       const step = await records.next();
@@ -219,7 +219,7 @@ void describe('transactions', () => {
     // listed repeatedly.
     for (const batches of [Infinity, 1]) {
       story(
-        `${isolation}, ${batches} batches a fetch: ${seen}`,
+        `${isolation} with ${batches} batches per fetch delivers ${seen}`,
         async ({ world, cluster, partition, client, commits }) => {
           write(partition);
           cluster.broker(1).on(FETCH, (request, _, reply) => {

@@ -17,7 +17,7 @@ function batch(records: number): Uint8Array {
   });
 }
 
-it('an answer is as large as the batches of all its partitions, and has their records', () => {
+it('sums the bytes and records of all partitions', () => {
   const [one, two] = [batch(3), batch(4)];
   const partitions = [one, null, two, new Uint8Array(0)].map((records) => newPartitionData({ records }));
   const message = newFetchResponse({

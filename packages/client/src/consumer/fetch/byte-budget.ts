@@ -51,7 +51,7 @@ export class ByteBudget {
 
   giveBack(bytes: number): void {
     this.#used -= bytes;
-    assert(this.#used >= 0, 'more bytes given back than used');
+    assert(this.#used >= 0, 'more bytes released than used');
   }
 }
 
@@ -73,7 +73,7 @@ export class Frame {
 
   /** Drops a reference. The last one returns the bytes to the budget. */
   release(): void {
-    assert(this.#parts > 0, 'a frame released more often than kept');
+    assert(this.#parts > 0, 'a response buffer was released more often than retained');
     if (--this.#parts === 0) this.#budget.giveBack(this.#bytes);
   }
 }

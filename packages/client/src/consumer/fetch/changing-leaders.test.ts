@@ -99,7 +99,7 @@ class Reader {
     const values: string[] = [];
     while (values.length < count) {
       const step = await this.#records.next();
-      assert(step.done !== true, 'the loop is over');
+      assert(step.done !== true, 'the loop ended early');
       values.push(Buffer.from(step.value.value as Uint8Array).toString());
     }
     return values.join(' ');
@@ -119,8 +119,8 @@ function move(partition: ScriptedPartition, leader: number): void {
   partition.epoch++;
 }
 
-void describe('a leader that moves', () => {
-  story('its reader goes to the next one where it was', async ({ cluster, partition, client }) => {
+void describe('after a leader change', () => {
+  story('the consumer continues at its position on the new leader', async ({ cluster, partition, client }) => {
     partition.write('a', 'b');
     const reader = new Reader(client);
     assert.equal(await reader.next(2), 'a b');
@@ -133,7 +133,7 @@ void describe('a leader that moves', () => {
     assert.ok(fetches(cluster, 2).length > 0);
   });
 
-  story('what was fetched of two epochs is checked against the later one', async ({ partition, client }) => {
+  story('a fetch that spans two epochs is validated against the later one', async ({ partition, client }) => {
     partition.write('a', 'b');
     partition.epoch = 5;
     partition.write('c', 'd');
@@ -145,7 +145,7 @@ void describe('a leader that moves', () => {
   });
 
   story(
-    'an answer that names the next leader is believed at once',
+    'a leader hint in the response is used without a metadata refresh',
     async ({ world, cluster, partition, client }) => {
       partition.write('a');
       const reader = new Reader(client);
@@ -173,14 +173,14 @@ void describe('a leader that moves', () => {
       cluster.broker(1).on(FETCH, named);
       const before = world.scheduler.clock.monotonic();
       assert.equal(await reader.next(1), 'b');
-      assert.equal(cluster.asked('Metadata').length, metadata, 'nobody was asked');
+      assert.equal(cluster.asked('Metadata').length, metadata, 'no Metadata request was sent');
       assert.ok(world.scheduler.clock.monotonic() - before < 1_000);
     },
   );
 
   for (const error of ['FENCED_LEADER_EPOCH', 'UNKNOWN_LEADER_EPOCH'] as const) {
     story(
-      `${error} is asked again until both sides know the same leader`,
+      `${error} is retried until the epochs agree`,
       async ({ cluster, partition, client }) => {
         partition.write('a', 'b');
         let refusals = 3;
@@ -200,7 +200,7 @@ void describe('a leader that moves', () => {
   }
 
   story(
-    'an answer of the old leader that comes while the position is checked is dropped',
+    'a response from the old leader is discarded during validation',
     async ({ world, cluster, partition, client }) => {
       partition.write('a');
       const reader = new Reader(client);
@@ -238,9 +238,9 @@ void describe('a leader that moves', () => {
       partition.cut(1);
       move(partition, 2);
       partition.write('b');
-      await client.refreshMetadata('the story says so');
+      await client.refreshMetadata('test');
       await world.sleep(100);
-      assert.ok(checks.length > 0, 'the position is being checked');
+      assert.ok(checks.length > 0, 'the position is being validated');
       for (const reply of held) reply();
       await world.sleep(100);
       for (const reply of checks) reply();
@@ -249,9 +249,9 @@ void describe('a leader that moves', () => {
   );
 });
 
-void describe('a log that was cut', () => {
+void describe('a truncated log', () => {
   story(
-    'is read from where it goes another way, what was processed is not read again',
+    'is read from the divergence point without rereading earlier records',
     async ({ cluster, partition, client }) => {
       partition.write('a');
       partition.write('b');
@@ -266,7 +266,7 @@ void describe('a log that was cut', () => {
     },
   );
 
-  story('ends a consumer that must not go on by itself', async ({ partition, client }) => {
+  story('fails a consumer with from: error', async ({ partition, client }) => {
     partition.write('a');
     partition.write('b');
     const reader = new Reader(client, { from: 'error' });
@@ -277,9 +277,9 @@ void describe('a log that was cut', () => {
   });
 });
 
-void describe('a replica that is nearer', () => {
+void describe('a preferred read replica', () => {
   story(
-    'is read when the leader says so, until it does not have the position',
+    'is used until it returns OFFSET_OUT_OF_RANGE',
     async ({ cluster, partition, client }) => {
       partition.write('a');
       let behind = false;
@@ -312,9 +312,9 @@ void describe('a replica that is nearer', () => {
       assert.equal(
         await reader.next(1),
         'c',
-        'a follower that is behind is no reason to go back to the start',
+        'a lagging follower must not cause an offset reset',
       );
-      assert.equal(cluster.asked('ListOffsets').length, 1, 'only the start was looked for');
+      assert.equal(cluster.asked('ListOffsets').length, 1, 'only the initial offset lookup was sent');
     },
   );
 });
@@ -322,7 +322,7 @@ void describe('a replica that is nearer', () => {
 void describe('a fetch session', () => {
   for (const error of ['FETCH_SESSION_ID_NOT_FOUND', 'INVALID_FETCH_SESSION_EPOCH'] as const) {
     story(
-      `${error}: a full fetch, nothing left out and nothing twice`,
+      `falls back to a full fetch after ${error}, without gaps or duplicates`,
       async ({ world, cluster, partition, client }) => {
         partition.write('a');
         let refuse = false;
@@ -351,7 +351,7 @@ void describe('a fetch session', () => {
     );
   }
 
-  story('a connection that breaks under an answer loses nothing', async ({ cluster, partition, client }) => {
+  story('loses no records when the connection drops', async ({ cluster, partition, client }) => {
     partition.write('a');
     const reader = new Reader(client);
     assert.equal(await reader.next(1), 'a');

@@ -50,7 +50,7 @@ export class FetchAnswers {
   readonly #budget: ByteBudget;
   readonly #events: FetchEvents;
 
-  // oxlint-disable-next-line eslint/max-params -- put together in one place
+  // oxlint-disable-next-line eslint/max-params -- constructed in one place
   constructor(
     cluster: Cluster,
     options: AnswerOptions,
@@ -100,7 +100,7 @@ export class FetchAnswers {
     void this.#cluster.refreshMetadata(`Fetch: ${error.code}`).catch(() => {});
   }
 
-  // oxlint-disable-next-line eslint/max-params -- one step of `take`
+  // oxlint-disable-next-line eslint/max-params -- one step of `handle`
   #takePartition(
     broker: number,
     partition: AssignedPartition,

@@ -24,7 +24,7 @@ function told({ sessionId, sessionEpoch, topics, forgotten }: SessionRequest): u
   };
 }
 
-test('a full request opens the session, later ones say what changed', () => {
+test('opens the session with a full request, then sends only changes', () => {
   const session = new FetchSession();
   const first = session.next(new Map([wanted('t', 0, 0), wanted('t', 1, 0)]), true);
   assert.deepEqual(told(first), { at: '0/0', fetch: ['t-0@0', 't-1@0'], forget: [] });
@@ -36,7 +36,7 @@ test('a full request opens the session, later ones say what changed', () => {
   assert.deepEqual(told(third), { at: '7/2', fetch: [], forget: ['t-1'] });
 });
 
-test('a topic made anew under its name is forgotten and fetched by its new id', () => {
+test('forgets a recreated topic and fetches it by its new id', () => {
   const session = new FetchSession();
   session.next(new Map([wanted('t', 0, 9)]), true);
   session.answered(7);
@@ -45,7 +45,7 @@ test('a topic made anew under its name is forgotten and fetched by its new id', 
   assert.deepEqual(request.topics[0]?.topicId, ID_B);
 });
 
-test('after an error or a lost answer everything is said again', () => {
+test('sends a full request after an error or a lost response', () => {
   const session = new FetchSession();
   session.next(new Map([wanted('t', 0, 0)]), true);
   session.answered(7);
@@ -64,7 +64,7 @@ test('after an error or a lost answer everything is said again', () => {
   });
 });
 
-test('a broker that opens no session gets full requests; names instead of ids begin anew', () => {
+test('sends full requests if the broker creates no session or topic ids are turned off', () => {
   const session = new FetchSession();
   session.next(new Map([wanted('t', 0, 0)]), true);
   session.answered(0);
@@ -94,7 +94,7 @@ class Broker {
   }
 }
 
-test('property: whatever is wanted and whatever fails, the broker fetches exactly what is wanted', () => {
+test('property: the broker\'s session always matches the requested partitions, despite failures', () => {
   const step = fc.record({
     partitions: fc.uniqueArray(fc.tuple(fc.nat(5), fc.nat(3)), { selector: ([partition]) => partition }),
     outcome: fc.constantFrom('answered', 'answered', 'lost', 'error'),

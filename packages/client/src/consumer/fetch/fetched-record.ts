@@ -20,7 +20,7 @@ export class FetchedRecord<Name extends string = string, K = unknown, V = unknow
   readonly headers: Headers;
   readonly leaderEpoch: number;
 
-  // oxlint-disable-next-line eslint/max-params -- one call a record: an object of arguments would be one more object a record
+  // oxlint-disable-next-line eslint/max-params -- an options object would cost one allocation per record
   constructor(
     topic: Name,
     partition: number,

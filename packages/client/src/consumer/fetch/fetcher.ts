@@ -93,7 +93,7 @@ export class Fetcher {
   #timer: Timer | undefined;
   #timerAt = Infinity;
 
-  // oxlint-disable-next-line eslint/max-params -- put together in one place
+  // oxlint-disable-next-line eslint/max-params -- constructed in one place
   constructor(
     cluster: Cluster,
     options: FetcherOptions,

@@ -6,13 +6,13 @@ import { frameOf, FrameSize, RECORDS_PER_FRAME, SMALLEST_FRAME } from './frame-s
 const MIB = 1024 * 1024;
 
 describe('FrameSize', () => {
-  it('is the most until records have come', () => {
+  it('starts at the maximum', () => {
     const size = new FrameSize(4 * MIB);
     size.answered({ bytes: 0, records: 0 });
     assert.equal(size.bytes, 4 * MIB);
   });
 
-  it('asks for so many small records as are no burden, and for the most of large ones', () => {
+  it('shrinks for small records and returns to the maximum for large ones', () => {
     const size = new FrameSize(4 * MIB);
     size.answered({ bytes: 110 * 1000, records: 1000 });
     assert.equal(size.bytes, 110 * RECORDS_PER_FRAME);
@@ -20,14 +20,14 @@ describe('FrameSize', () => {
     assert.equal(size.bytes, 4 * MIB);
   });
 
-  it('stays worth a request however small records are, also after an answer without any', () => {
+  it('stays at the minimum for tiny records, also after an empty response', () => {
     const size = new FrameSize(4 * MIB);
     size.answered({ bytes: 1000, records: 1000 });
     size.answered({ bytes: 70, records: 0 });
     assert.equal(size.bytes, SMALLEST_FRAME);
   });
 
-  it('is never more than was asked for', () => {
+  it('never exceeds the configured maximum', () => {
     const size = new FrameSize(1000);
     size.answered({ bytes: 1000, records: 1000 });
     assert.equal(size.bytes, 1000);
@@ -35,7 +35,7 @@ describe('FrameSize', () => {
 });
 
 describe('frameOf', () => {
-  it('has room for two partitions, or is worth a request', () => {
+  it('allows two partition allowances, with a minimum', () => {
     assert.equal(frameOf(MIB), 2 * MIB);
     assert.equal(frameOf(10_000), SMALLEST_FRAME);
   });

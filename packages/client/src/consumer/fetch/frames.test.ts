@@ -46,14 +46,14 @@ async function read(partitions: readonly (readonly string[])[]): Promise<{ read:
 }
 
 void describe('frames', () => {
-  void it('a record of a small part of an answer keeps none of the other partitions in memory', async () => {
+  void it('a record from a small chunk does not retain the rest of the response', async () => {
     const { read: records } = await read([['x'.repeat(100_000)], ['small']]);
     const of = (wanted: number) => records.find(({ partition }) => partition === wanted)!.keeps;
     assert.ok(of(0) > 100_000);
     assert.ok(of(1) < 1000, `${of(1)} bytes`);
   });
 
-  void it('less is asked for when records are small', async () => {
+  void it('the fetch size shrinks when records are small', async () => {
     const { asked } = await read([Array.from({ length: 500 }, () => 'small')]);
     assert.ok(asked[0]! > SMALLEST_FRAME, `${asked[0]} bytes`);
     assert.equal(asked.at(-1), SMALLEST_FRAME);

@@ -45,7 +45,7 @@ const first = ({ value }: IteratorResult<{ readonly value: unknown }, undefined>
     .toString()
     .slice(0, 1);
 
-story('the others are paused before anything was read', async ({ world, partitions, consumer }) => {
+story('reads a partition while paused partitions fill the budget', async ({ world, partitions, consumer }) => {
   consumer.pause([0, 1, 2].map(at));
   partitions[3]!.write('3');
   const { clock } = world.scheduler;
@@ -55,7 +55,7 @@ story('the others are paused before anything was read', async ({ world, partitio
   assert.ok(clock.monotonic() - before < 1_000);
 });
 
-story('nobody reads the streams of the others', async ({ partitions, consumer }) => {
+story('reads a stream while unread streams fill the budget', async ({ partitions, consumer }) => {
   const streams: PartitionStream[] = [];
   for await (const stream of consumer.partitionStreams()) {
     streams.push(stream);

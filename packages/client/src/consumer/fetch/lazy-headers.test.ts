@@ -15,7 +15,7 @@ function headersOf(pairs: readonly (readonly [string, string | null])[]): LazyHe
   return new LazyHeaders(cursor.headerBytes, cursor.headerCount);
 }
 
-test('the last of several headers of a name counts, all of them are there, in order', () => {
+test('get() returns the last header of a name, and iteration preserves order', () => {
   const headers = headersOf([
     ['a', '1'],
     ['größe', 'x'],
@@ -39,14 +39,14 @@ test('the last of several headers of a name counts, all of them are there, in or
   );
 });
 
-test('headers do not keep the batch: what was decoded is a copy', () => {
+test('decoded headers are copies that do not retain the batch', () => {
   const headers = headersOf([['a', 'payload']]);
   const value = headers.get('a');
   assert(value instanceof Uint8Array);
   assert(value.buffer.byteLength < 20);
 });
 
-test('a record without headers', () => {
+test('NO_HEADERS is empty', () => {
   assert.equal(NO_HEADERS.size, 0);
   assert.deepEqual([...NO_HEADERS], []);
 });

@@ -63,7 +63,7 @@ function batch(baseOffset: number, count: number, options: object = {}): Uint8Ar
   return buildBatch({ baseOffset, leaderEpoch: 4, records, ...options });
 }
 
-test('a read begins at the position, within a batch too, and ends behind what follows', () => {
+test('starts reading at the position, even inside a batch', () => {
   const bench = new Bench();
   bench.buffer.reset(2);
   bench.add([batch(0, 4), batch(4, 2)]);
@@ -78,7 +78,7 @@ test('a read begins at the position, within a batch too, and ends behind what fo
   assert.equal(bench.buffer.position, 6);
 });
 
-test('aborted transactions and markers are left out, the position goes past them', () => {
+test('skips aborted transactions and markers and advances the position past them', () => {
   const bench = new Bench();
   const transactional = { producerId: 9, producerEpoch: 0, baseSequence: 0, transactional: true };
   const marker = (baseOffset: number, type: 'abort' | 'commit') =>
@@ -104,7 +104,7 @@ test('aborted transactions and markers are left out, the position goes past them
   assert.equal(bench.buffer.position, 8);
 });
 
-test('a part is given back when all of it is done, and not before', () => {
+test('releases a chunk only when all its records are processed', () => {
   const bench = new Bench();
   bench.add([batch(0, 4)]);
   bench.add([batch(4, 4)]);
@@ -118,7 +118,7 @@ test('a part is given back when all of it is done, and not before', () => {
   assert.equal(bench.budget.used, 0);
 });
 
-test('a damaged batch: what lies before it comes first, then an error with its offset, again and again', () => {
+test('returns the records before a corrupt batch, then throws repeatedly with its offset', () => {
   const bench = new Bench();
   const damaged = batch(2, 2);
   damaged[70]! ^= 1;
@@ -134,7 +134,7 @@ test('a damaged batch: what lies before it comes first, then an error with its o
   }
 });
 
-test('a record that its serde refuses can be skipped, and is known as it was', () => {
+test('can skip a record that fails deserialization and still return its raw bytes', () => {
   const bench = new Bench({ key: RAW.key, value: bytes() });
   const values = [new Uint8Array([1]), null, new Uint8Array([3])];
   bench.add([buildBatch({ records: values.map((value) => ({ value, key: new Uint8Array([7]) })) })]);
@@ -148,7 +148,7 @@ test('a record that its serde refuses can be skipped, and is known as it was', (
   assert.equal(bench.buffer.raw(1)?.value, null);
 });
 
-test('a large compressed batch becomes readable later, and its decompressed size counts', async () => {
+test('decompresses a large batch asynchronously and charges the decompressed size', async () => {
   const bench = new Bench();
   const random = new Uint8Array(200_000).map((_, index) => (index * 7919 + (index >> 7) * 31) & 0xff);
   for (let index = 0; index < random.length; index++) random[index]! ^= Math.imul(index, 2654435761) >>> 24;
@@ -164,7 +164,7 @@ test('a large compressed batch becomes readable later, and its decompressed size
   assert.equal(bench.budget.used, 0);
 });
 
-test('property: every record once, in order, whatever the batches, the codecs and the sizes of reads; nothing is left behind', () => {
+test('property: returns each record once and in order for any batches, codecs and read sizes, and leaks no bytes', () => {
   const shape = fc.array(
     fc.record({
       count: fc.integer({ min: 1, max: 6 }),

@@ -366,11 +366,11 @@ export class PartitionBuffer {
   #asFailure(error: unknown): KafkaError {
     if (error instanceof KafkaError) return error;
     return new KafkaError('CORRUPT_MESSAGE', {
-      message: `what the broker sent is not a record batch: ${(error as Error).message}`,
+      message: `the broker returned an invalid record batch: ${(error as Error).message}`,
       topic: this.#options.topic,
       partition: this.#options.partition,
       offset: this.#position,
-      hint: 'Seek behind the batch to pass over it; if it stays so, the log of the broker is damaged.',
+      hint: 'Seek past the batch to skip it. If the error persists, the broker\'s log is corrupt.',
       cause: error,
     });
   }

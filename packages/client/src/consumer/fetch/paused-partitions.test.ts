@@ -17,7 +17,7 @@ import { createConsumer } from '../consumer.ts';
 
 const at = (partition: number): { topic: string; partition: number } => ({ topic: 't', partition });
 
-void it('paused partitions with full buffers keep no other from being read, and lose nothing', () =>
+void it('paused partitions with full buffers neither block others nor lose records', () =>
   inEachWorld(async (world) => {
     const cluster = new ScriptedCluster(world);
     const partitions = cluster.topic(
@@ -51,7 +51,7 @@ void it('paused partitions with full buffers keep no other from being read, and 
     await client.close();
   }));
 
-void it('a log that is cut while a partition is paused in the middle of a large batch is read on', () =>
+void it('recovers from truncation while paused in the middle of a large batch', () =>
   inEachWorld(async (world) => {
     const cluster = new ScriptedCluster(world, { brokers: 2 });
     const [partition] = cluster.topic('t', [{ leader: 1, epoch: 3 }]);

@@ -20,15 +20,15 @@ const withLength =
   };
 
 const senseless: Readonly<Record<string, (data: PartitionData) => PartitionData>> = {
-  'a length that no request can ask for': withLength(2 ** 31 - 1),
-  'a length that never comes': withLength(2 ** 30),
+  'a length above the request limit': withLength(2 ** 31 - 1),
+  'a length that exceeds the data': withLength(2 ** 30),
   'a negative length': withLength(-5),
-  'no batch at all': (data) => ({ ...data, records: new Uint8Array(200).fill(0xff) }),
+  'garbage instead of a batch': (data) => ({ ...data, records: new Uint8Array(200).fill(0xff) }),
 };
 
-void describe('what a broker sends of one partition, with', () => {
+void describe('a malformed partition response with', () => {
   for (const [name, change] of Object.entries(senseless))
-    void it(`${name}, keeps no other from being read`, () =>
+    void it(`${name} does not block other partitions`, () =>
       inEachWorld(async (world) => {
         const cluster = new ScriptedCluster(world);
         const [bad, good] = cluster.topic('t', [
@@ -67,7 +67,7 @@ void describe('what a broker sends of one partition, with', () => {
         good!.write('b');
         await world.sleep(2_000);
         assert.deepEqual(values, ['a', 'b']);
-        assert.ok(asked < 60, `asked ${asked} times in 4 s`);
+        assert.ok(asked < 60, `fetched ${asked} times in 4 s`);
         await consumer.close();
         await streams;
         await client.close();

@@ -46,7 +46,7 @@ const seen: { piece: unknown } = { piece: undefined };
 
 function makeObjects(bytes: number): void {
   for (let made = 0; made < bytes; made += PIECE_BYTES) {
-    // oxlint-disable-next-line unicorn/no-new-array -- filled by nobody: `Array.from` costs twenty times as much
+    // oxlint-disable-next-line unicorn/no-new-array -- never filled, and `Array.from` costs twenty times as much
     seen.piece = new Array(PIECE_BYTES / POINTER_BYTES);
   }
   seen.piece = undefined;

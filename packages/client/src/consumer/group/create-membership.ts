@@ -42,18 +42,18 @@ const STALLED_AFTER = 3;
  */
 export function createMembership(cluster: Cluster, options: GroupOptions): Membership {
   if (options.groupId === '') throw clientError('INVALID_ARGUMENT', 'a group id must not be empty');
-  if (options.assignors.length === 0) throw clientError('INVALID_ARGUMENT', '`assignors` names no assignor');
+  if (options.assignors.length === 0) throw clientError('INVALID_ARGUMENT', '`assignors` must not be empty');
   options.assignors.forEach(assignorOf);
   if (options.protocol === 'consumer' && hasOwnAssignor(options)) {
-    throw clientError('INVALID_ARGUMENT', 'an assignor of your own needs the classic protocol', {
-      hint: 'With KIP-848 the brokers assign partitions: leave out `protocol` or `assignors`.',
+    throw clientError('INVALID_ARGUMENT', 'a custom assignor requires the classic protocol', {
+      hint: 'With KIP-848 the brokers assign partitions. Remove `protocol` or `assignors`.',
     });
   }
   if (options.heartbeatInterval >= options.sessionTimeout) {
     throw clientError(
       'INVALID_ARGUMENT',
       `heartbeatInterval (${options.heartbeatInterval} ms) must be less than sessionTimeout (${options.sessionTimeout} ms)`,
-      { hint: 'A third of it is usual.' },
+      { hint: 'Use about a third of sessionTimeout.' },
     );
   }
   return new GroupMembership(cluster, options);
@@ -100,7 +100,7 @@ class GroupMembership implements Membership {
 
   start(handler: MembershipHandler): void {
     if (this.#handler !== undefined)
-      throw clientError('INVALID_STATE', 'the member has been started already');
+      throw clientError('INVALID_STATE', 'the member has already been started');
     this.#handler = this.#told(handler);
     if (hasOwnAssignor(this.#options)) this.#begin('classic');
     else if (this.#options.protocol === 'auto') this.#choose(0);
@@ -163,7 +163,7 @@ class GroupMembership implements Membership {
     if (failures >= STALLED_AFTER || error.code === 'TIMED_OUT') {
       this.#handler?.changed({
         state: 'stalled',
-        why: `the group cannot be reached: ${error.message}`,
+        why: `the group coordinator cannot be reached: ${error.message}`,
         error,
       });
     }
@@ -237,7 +237,7 @@ class GroupMembership implements Membership {
 
   #notOwned({ topic, partition }: TopicPartition): KafkaError {
     return groupError(ErrorCode.ILLEGAL_GENERATION, this.#options.groupId, {
-      message: `${topic}-${partition} is not this member's any more: its offset cannot be committed`,
+      message: `cannot commit ${topic}-${partition}: this member no longer owns the partition`,
     });
   }
 }

@@ -15,27 +15,27 @@ export const mayRetry = (code: number): boolean =>
 const HINTS: ReadonlyMap<number, string> = new Map([
   [
     ErrorCode.INCONSISTENT_GROUP_PROTOCOL,
-    'The members of the group have no assignor in common with this one, or it is no group of consumers: give all members one assignor that they share.',
+    'The group has no assignor in common with this member, or it is not a consumer group. ' + 'Configure a common assignor on all members.',
   ],
   [
     ErrorCode.INVALID_SESSION_TIMEOUT,
-    'Choose a sessionTimeout between group.min.session.timeout.ms and group.max.session.timeout.ms of the brokers.',
+    'Choose a sessionTimeout between the brokers\' group.min.session.timeout.ms and ' + 'group.max.session.timeout.ms.',
   ],
-  [ErrorCode.INVALID_GROUP_ID, 'A group id is a string that is not empty.'],
+  [ErrorCode.INVALID_GROUP_ID, 'The group id must be a non-empty string.'],
   [ErrorCode.GROUP_AUTHORIZATION_FAILED, 'The principal needs READ on the group.'],
   [ErrorCode.TOPIC_AUTHORIZATION_FAILED, 'The principal needs READ on the topics.'],
-  [ErrorCode.GROUP_MAX_SIZE_REACHED, 'The brokers allow no more members (group.max.size).'],
+  [ErrorCode.GROUP_MAX_SIZE_REACHED, 'The group has reached the brokers\' group.max.size.'],
   [
     ErrorCode.FENCED_INSTANCE_ID,
-    'Another member with the same group instance id has joined: every instance needs an id of its own.',
+    'Another member joined with the same group instance id. Give each instance a unique id.',
   ],
   [
     ErrorCode.UNSUPPORTED_ASSIGNOR,
-    'The brokers do not have this remote assignor (group.consumer.assignors).',
+    'The brokers do not offer this remote assignor (group.consumer.assignors).',
   ],
   [
     ErrorCode.GROUP_ID_NOT_FOUND,
-    "The group has members of the classic protocol and the brokers do not convert it: use protocol 'classic' or 'auto'.",
+    'The group uses the classic protocol and the brokers do not convert it. Use protocol \'classic\' or \'auto\'.',
   ],
 ]);
 

@@ -105,4 +105,4 @@ export class GroupRequests {
 export const asKafkaError = (error: unknown): KafkaError =>
   error instanceof KafkaError
     ? error
-    : clientError('INVALID_STATE', 'a group member met an error that it did not expect', { cause: error });
+    : clientError('INVALID_STATE', 'unexpected error in the group member', { cause: error });

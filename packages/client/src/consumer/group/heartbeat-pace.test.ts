@@ -3,7 +3,7 @@ import { test } from 'node:test';
 
 import { HeartbeatPace } from './heartbeat-pace.ts';
 
-test('soon after news, then less and less often, then at the interval of the coordinator', () => {
+test('doubles the delay after a change up to the coordinator\'s interval', () => {
   const pace = new HeartbeatPace(3_000);
   const waits = (count: number): number[] => Array.from({ length: count }, () => pace.next(5_000));
   assert.deepEqual(waits(9), [100, 200, 400, 800, 1_600, 3_200, 5_000, 5_000, 5_000]);
@@ -11,7 +11,7 @@ test('soon after news, then less and less often, then at the interval of the coo
   assert.deepEqual(waits(2), [100, 200]);
 });
 
-test('an interval that is shorter than that, and one that a coordinator does not name', () => {
+test('respects a short interval and keeps the previous one if the response has none', () => {
   const pace = new HeartbeatPace(3_000);
   assert.deepEqual([pace.next(50), pace.next(0)], [50, 50]);
   const other = new HeartbeatPace(150);

@@ -23,7 +23,7 @@ const subscription = fc.record({
 const sorted = (list: readonly { readonly topic: string; readonly partition: number }[]): string[] =>
   list.map(({ topic, partition: number }) => `${topic}/${number}`).toSorted();
 
-test('what is written is read', () => {
+test('round-trips subscriptions and assignments', () => {
   fc.assert(
     fc.property(subscription, (wanted) => {
       const read = subscriptionOf('m', 'i', subscriptionBytes(wanted));
@@ -46,7 +46,7 @@ test('what is written is read', () => {
   );
 });
 
-test('a newer version is read as the newest known, and what follows is ignored', () => {
+test('decodes a newer version as the highest known one and ignores trailing bytes', () => {
   fc.assert(
     fc.property(subscription, fc.uint8Array({ maxLength: 9 }), (wanted, more) => {
       const bytes = Uint8Array.from([...subscriptionBytes(wanted), ...more]);
@@ -56,7 +56,7 @@ test('a newer version is read as the newest known, and what follows is ignored',
   );
 });
 
-test('any bytes, cut bytes and bytes with one changed are read or refused, never thrown', () => {
+test('never throws on random, truncated or mutated bytes', () => {
   const bytes = fc.oneof(
     fc.uint8Array({ maxLength: 64 }),
     fc.tuple(subscription, fc.nat(), fc.nat({ max: 255 })).map(([wanted, at, byte]) => {

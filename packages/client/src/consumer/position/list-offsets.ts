@@ -68,7 +68,7 @@ export async function listOffsets(
     const left = deadline - cluster.clock.monotonic();
     const [problem] = problems.values();
     if (left <= 0)
-      throw problem ?? clientError('TIMED_OUT', 'no offsets in the time allowed', { retriable: true });
+      throw problem ?? clientError('TIMED_OUT', 'ListOffsets timed out', { retriable: true });
     const wait = Math.min(cluster.retryBackoff.max, cluster.retryBackoff.initial * 2 ** attempt, left);
     await pause(cluster, wait, options.signal, 'ListOffsets');
   }
@@ -134,7 +134,7 @@ interface EpochQuery extends OffsetQuery {
   readonly leaderEpoch: number;
 }
 
-// oxlint-disable-next-line eslint/max-params -- one step of `ask`
+// oxlint-disable-next-line eslint/max-params -- one step of `sendToLeaders`
 async function askLeader(
   cluster: Cluster,
   leader: number,
@@ -151,7 +151,7 @@ async function askLeader(
   };
   const answers = new Map<string, FoundOffset>();
   const broker = String(leader);
-  const silent = 'the answer does not mention the partition';
+  const silent = 'the response omits the partition';
   let problem = clientError('PROTOCOL_ERROR', silent, { broker, retriable: true });
   try {
     const { message } = await cluster.request(

@@ -55,7 +55,7 @@ async function readOf(
 }
 
 void describe('positions', () => {
-  void it('are found although a transaction holds back the committed offset of another partition, and the status says so', () =>
+  void it('are found while a transaction blocks another partition\'s committed offset, which the status reports', () =>
     inEachWorld(async (world) => {
       const cluster = new ScriptedCluster(world);
       const partitions = cluster.topic('t', [
@@ -105,7 +105,7 @@ void describe('positions', () => {
       await client.close();
     }));
 
-  void it('are found although another partition has no leader', () =>
+  void it('are found while another partition has no leader', () =>
     inEachWorld(async (world) => {
       const cluster = new ScriptedCluster(world, { brokers: 2 });
       const [led] = cluster.topic('t', [
@@ -122,7 +122,7 @@ void describe('positions', () => {
       );
     }));
 
-  void it('are found although another topic is not there', () =>
+  void it('are found while another topic is missing', () =>
     inEachWorld(async (world) => {
       const cluster = new ScriptedCluster(world);
       const [there] = cluster.topic('t', [{ leader: 1, epoch: 3 }]);
@@ -136,7 +136,7 @@ void describe('positions', () => {
       );
     }));
 
-  void it('are found before the leader of another partition has answered', () =>
+  void it('are found while another partition\'s leader is unresponsive', () =>
     inEachWorld(async (world) => {
       const cluster = new ScriptedCluster(world, { brokers: 2 });
       const [of1, of2] = cluster.topic('t', [
@@ -153,7 +153,7 @@ void describe('positions', () => {
       assert.equal(await readOf(world, cluster, both, 2_000), 'a, running');
     }));
 
-  void it('from a time on pass over nothing that is written just after the broker said that no record is as young', () =>
+  void it('by timestamp do not skip a record written just after an empty lookup', () =>
     inEachWorld(async (world) => {
       const cluster = new ScriptedCluster(world);
       const [partition] = cluster.topic('t', [{ leader: 1, epoch: 3 }]);
@@ -174,7 +174,7 @@ void describe('positions', () => {
       await client.close();
     }));
 
-  void it('are not asked for in a storm when a broker says that the log ends nowhere', () =>
+  void it('are retried with backoff when ListOffsets returns offset -1', () =>
     inEachWorld(async (world) => {
       const cluster = new ScriptedCluster(world);
       cluster.topic('t', [{ leader: 1, epoch: 3 }]);
@@ -193,7 +193,7 @@ void describe('positions', () => {
       assert.ok(asked > 5 && asked < 20, `${asked} times`);
     }));
 
-  void it('of many partitions are found by looking at each committed offset a few times', () => {
+  void it('of many partitions are found in linear time', () => {
     const scheduler = SimulatedScheduler.fromSeed(1);
     const count = 3_000;
     let looks = 0;
@@ -237,7 +237,7 @@ void describe('positions', () => {
         finder.wake();
       }).then(() => {
         assert.ok([...partitions.values()].every(({ position }) => position === 7));
-        assert.ok(looks <= 5 * count, `${looks} looks at ${count} offsets`);
+        assert.ok(looks <= 5 * count, `${looks} accesses for ${count} offsets`);
       }),
     );
   });

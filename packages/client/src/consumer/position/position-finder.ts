@@ -121,7 +121,7 @@ export class PositionFinder {
     const error =
       failure instanceof KafkaError
         ? failure
-        : clientError('PROTOCOL_ERROR', `positions could not be found: ${String(failure)}`, {
+        : clientError('PROTOCOL_ERROR', `could not determine fetch positions: ${String(failure)}`, {
             cause: failure,
           });
     if (error.code === 'CLOSED') return;
@@ -199,7 +199,7 @@ export class PositionFinder {
     if (from !== (to ?? this.#options.from(partition.topic))) return;
     if (offset < 0 && typeof at !== 'object') {
       const { topic, partition: number } = partition;
-      const why = `the broker says that the log begins or ends at ${offset}`;
+      const why = `ListOffsets returned the invalid offset ${offset}`;
       const where = { topic, partition: number, retriable: true };
       this.#tryAgain([partition], clientError('PROTOCOL_ERROR', why, where));
     } else if (lost !== undefined && outOfRange(lost, offset, from) === 'latest') {
@@ -269,13 +269,13 @@ export class PositionFinder {
     this.#events.failed(
       clientError(
         'LOG_TRUNCATED',
-        `the log was cut to offset ${offset}, and records that were read are gone from it`,
+        `the log was truncated to offset ${offset}, which removed records that were already read`,
         {
           topic: partition.topic,
           partition: partition.partition,
           offset: partition.fetchOffset,
           fatal: true,
-          hint: 'The brokers lost data (an unclean leader election): decide from where to read, and seek or commit there.',
+          hint: 'The brokers lost data, probably in an unclean leader election. Seek to or commit the offset ' + 'to resume from.',
         },
       ),
     );
@@ -300,13 +300,13 @@ function noOffset(partition: AssignedPartition, lost: number | undefined): Kafka
   if (lost === undefined) {
     return clientError('NO_COMMITTED_OFFSET', 'the group has no committed offset and `from` is `error`', {
       ...where,
-      hint: "Commit an offset for the group first, or say from where to read with `from: 'earliest'` or `'latest'`.",
+      hint: 'Commit an offset for the group first, or set `from` to `\'earliest\'` or `\'latest\'`.',
     });
   }
   return new KafkaError('OFFSET_OUT_OF_RANGE', {
     ...where,
-    message: 'the log does not have this offset any more and `from` is `error`',
+    message: 'the offset is out of range and `from` is `error`',
     offset: lost,
-    hint: 'Records were deleted before they were read, or the log was cut: decide from where to read, and commit there.',
+    hint: 'Records were deleted before they were read, or the log was truncated. Commit the offset to resume from.',
   });
 }

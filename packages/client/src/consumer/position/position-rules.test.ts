@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { outOfRange } from './out-of-range.ts';
 import { truncation } from './truncation.ts';
 
-test('a log that was cut below the position is found out by epoch and end', () => {
+test('detects truncation below the position from the epoch and end offset', () => {
   assert.deepEqual(truncation(50, 3, { leaderEpoch: 3, endOffset: 60 }), { verdict: 'keep' });
   assert.deepEqual(truncation(50, 3, { leaderEpoch: 3, endOffset: 50 }), { verdict: 'keep' });
   assert.deepEqual(truncation(50, 3, { leaderEpoch: 3, endOffset: 40 }), {
@@ -20,7 +20,7 @@ test('a log that was cut below the position is found out by epoch and end', () =
   assert.deepEqual(truncation(50, 3, { leaderEpoch: -1, endOffset: -1 }), { verdict: 'unknown' });
 });
 
-test('a position that the log has no more never skips what is there', () => {
+test('an out-of-range reset never skips existing records', () => {
   assert.equal(outOfRange(2, 6, 'latest'), 'earliest');
   assert.equal(outOfRange(2, 6, 'earliest'), 'earliest');
   assert.equal(outOfRange(90, 6, 'latest'), 'latest');

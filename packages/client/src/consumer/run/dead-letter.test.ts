@@ -21,7 +21,7 @@ function named(headers: unknown): Record<string, unknown> {
   return Object.fromEntries(headers as [string, unknown][]);
 }
 
-test('a dead letter is the record byte for byte, and headers that tell where it was and why it is here', () => {
+test('copies the record byte for byte and adds origin and failure headers', () => {
   const sent = deadLetterRecord(deadLetter('orders.dlt'), record, {
     error: clientError('DESERIALIZATION_FAILED', 'not JSON'),
     attempts: 3,
@@ -45,7 +45,7 @@ test('a dead letter is the record byte for byte, and headers that tell where it 
   });
 });
 
-test('long messages are cut, and things that are no errors are told as text', () => {
+test('truncates long messages and converts non-Error values to text', () => {
   const letter = deadLetter({ name: 'dlt' }, { headers: () => ({ team: 'a', tags: ['x', 'y'] }) });
   const long = deadLetterRecord(letter, record, {
     error: new Error('x'.repeat(5_000)),
@@ -61,10 +61,10 @@ test('long messages are cut, and things that are no errors are told as text', ()
     ['tags', 'y'],
   ]);
   const odd = deadLetterRecord(letter, record, { error: Object.create(null), attempts: 1, group: undefined });
-  assert.match(String(named(odd.headers)['moldau.dlt.error.message']), /cannot be shown/);
+  assert.match(String(named(odd.headers)['moldau.dlt.error.message']), /cannot be converted to a string/);
 });
 
-test('plain leaves the headers as they were', () => {
+test('plain adds no failure headers', () => {
   const sent = deadLetterRecord(deadLetter('dlt', { plain: true }), record, {
     error: 'x',
     attempts: 1,
@@ -73,7 +73,7 @@ test('plain leaves the headers as they were', () => {
   assert.deepEqual(sent.headers, [['trace', new Uint8Array([9])]]);
 });
 
-test('drops the headers of a record that has too many to copy, and says so', () => {
+test('replaces an oversized header list with a count', () => {
   const crowded = { ...record, headers: { size: 70_000 } as Headers };
   const failure = { error: new Error('x'), attempts: 1, group: undefined };
   const sent = deadLetterRecord(deadLetter('dlt', { plain: true }), crowded, failure);

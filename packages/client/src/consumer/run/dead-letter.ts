@@ -120,7 +120,7 @@ function textOf(value: unknown): string {
   try {
     return String(value);
   } catch {
-    return 'a value that cannot be shown as text was thrown';
+    return 'the thrown value cannot be converted to a string';
   }
 }
 

@@ -103,7 +103,7 @@ export class FailedRecords<R extends ConsumerRecord> {
     if (this.#producer === undefined)
       throw clientError(
         'INVALID_ARGUMENT',
-        'this consumer has no producer for dead letters: give deadLetter one (`producer`)',
+        'this consumer has no producer for dead letters; pass `producer` to deadLetter()',
       );
     return this.#producer;
   }
@@ -128,7 +128,7 @@ function undeliverable(topic: string, raw: RawRecord, cause: unknown): KafkaErro
   const code = cause instanceof KafkaError ? cause.code : 'INVALID_STATE';
   const why = cause instanceof Error ? cause.message : String(cause);
   return new KafkaError(code, {
-    message: `a dead letter cannot be sent to ${topic}, so the run ends before the record: ${why}`,
+    message: `the run stopped at this record because its dead letter cannot be sent to ${topic}: ${why}`,
     topic: raw.topic,
     partition: raw.partition,
     offset: raw.offset,

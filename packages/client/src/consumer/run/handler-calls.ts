@@ -34,7 +34,7 @@ export class HandlerCalls<R extends ConsumerRecord> {
   #ending: { readonly reason: unknown } | undefined;
 
   /** @param leave called when the watchdog decides that the member must leave its group */
-  // oxlint-disable-next-line eslint/max-params -- put together in one place
+  // oxlint-disable-next-line eslint/max-params -- constructed in one place
   constructor(
     source: object,
     options: RunOptions<R>,
@@ -124,18 +124,18 @@ export class HandlerCalls<R extends ConsumerRecord> {
     this.#failed.tell('stalled', record, work.attempt, { delay: elapsed });
     this.#context.stalled.stalls(
       work,
-      `the handler has had the record at ${topic}-${partition} offset ${offset} for more than ${this.#after} ms`,
+      `the handler has been processing ${topic}-${partition} offset ${offset} for more than ${this.#after} ms`,
     );
     if (this.#options.watchdog?.action !== 'leave') return;
     const error = clientError(
       'TIMED_OUT',
-      `the handler has had a record for ${Math.round(elapsed)} ms, so the member leaves its group`,
+      `the member left its group because the handler spent ${Math.round(elapsed)} ms on one record`,
       {
         topic,
         partition,
         offset: record.offset,
         group: this.#context.group,
-        hint: 'Make the handler faster or give `watchdog.after` more time.',
+        hint: 'Speed up the handler or raise `watchdog.after`.',
       },
     );
     this.#calls.get(work)?.abort(error);

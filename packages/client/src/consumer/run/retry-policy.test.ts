@@ -5,7 +5,7 @@ import { RetryPolicy } from './retry-policy.ts';
 
 const middle = { integer: (bound: number) => bound / 2, bytes: (count: number) => new Uint8Array(count) };
 
-test('waits grow by the factor up to the maximum, and end with the attempts', () => {
+test('grows the delay by the factor up to the maximum, until the attempts are exhausted', () => {
   const policy = new RetryPolicy({ attempts: 5, backoff: { initial: 100, max: 350, factor: 2 } }, middle);
   assert.deepEqual(
     [1, 2, 3, 4, 5].map((attempt) => policy.delay(new Error('no'), attempt)),
@@ -13,7 +13,7 @@ test('waits grow by the factor up to the maximum, and end with the attempts', ()
   );
 });
 
-test('jitter spreads a wait to both sides', () => {
+test('applies jitter in both directions', () => {
   const lowest = new RetryPolicy({ backoff: { initial: 100, jitter: 0.5 } }, { ...middle, integer: () => 0 });
   const highest = new RetryPolicy(
     { backoff: { initial: 100, jitter: 0.5 } },
@@ -23,13 +23,13 @@ test('jitter spreads a wait to both sides', () => {
   assert.equal(Math.round(highest.delay(undefined, 1)!), 150);
 });
 
-test('retryIf decides, and is asked only while attempts are left', () => {
+test('does not retry an error that retryIf rejects', () => {
   const policy = new RetryPolicy({ attempts: 2, retryIf: (error) => error !== 'poison' }, middle);
   assert.equal(policy.delay('poison', 1), undefined);
   assert.equal(policy.delay('passing', 1), 200);
 });
 
-test('an option that is no number is refused with its name', () => {
+test('rejects an invalid option and names it', () => {
   assert.throws(() => new RetryPolicy({ attempts: 0 }, middle), /INVALID_ARGUMENT: retry\.attempts/);
   assert.throws(
     () => new RetryPolicy({ backoff: { initial: Number.NaN } }, middle),

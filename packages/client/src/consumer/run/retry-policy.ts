@@ -67,6 +67,6 @@ function atLeast(value: number, min: number, name: string): number {
   if (typeof value === 'number' && value >= min) return value;
   throw clientError(
     'INVALID_ARGUMENT',
-    `${name} must be a number of at least ${min}, it is ${String(value)}`,
+    `${name} must be a number of at least ${min}, got ${String(value)}`,
   );
 }

@@ -102,16 +102,16 @@ class FakeSource implements RecordSource<Rec> {
     this.said.push(`release ${partition.partition}`);
   }
   rewind(): void {
-    assert.fail('run rewinds nothing');
+    assert.fail('run() must not rewind');
   }
   giveBack(partition: OwnedPartition): void {
     this.givenBack.push(partition.partition);
   }
   takeOverCommits(): Promise<() => void> {
-    assert.fail('run commits as the consumer does');
+    assert.fail('run() must not suspend auto-commit');
   }
   committed(): void {
-    assert.fail('run knows no transactions');
+    assert.fail('run() must not report external commits');
   }
   onRevoke(
     listener: (partitions: readonly OwnedPartition[], deadline: AbortSignal) => Promise<void>,
@@ -183,7 +183,7 @@ class Bench {
 
   async end(name: string, error?: unknown): Promise<void> {
     const call = this.open.get(name);
-    assert(call !== undefined, `${name} is not in the handler`);
+    assert(call !== undefined, `no handler call is pending for ${name}`);
     this.open.delete(name);
     if (error === undefined) call.resolve();
     else call.reject(error);
@@ -197,7 +197,7 @@ class Bench {
 }
 
 describe('run', () => {
-  test('handlers run side by side and the prefix alone is done; a stop waits for them and commits', async () => {
+  test('runs handlers concurrently, marks only the completed prefix as done, and drains and commits on stop', async () => {
     const b = new Bench({ concurrency: 2, order: 'none' });
     b.source.push(new FakePartition(0), [1, 'a'], [2, 'a'], [3, 'b']);
     await settled();
@@ -214,7 +214,7 @@ describe('run', () => {
     assert.deepEqual(b.source.said, ['done 0 3', 'done 0 4', 'commit', 'unsubscribed']);
   });
 
-  test('a failure is tried again after its back-off, in place, while other partitions go on', async () => {
+  test('retries a failed record in place after the backoff while other partitions continue', async () => {
     const b = new Bench({ retry: { attempts: 3, backoff: { initial: 100 } }, otherwise: 'skip' });
     const [p, q] = [new FakePartition(0), new FakePartition(1)];
     b.source.push(p, [1, null], [2, null]);
@@ -230,10 +230,10 @@ describe('run', () => {
     await b.advance(200);
     await b.end('0:1', new Error('third'));
     assert.deepEqual(b.calls.slice(2), ['0:1#2', '0:1#3', '0:2#1']);
-    assert.deepEqual(b.source.said, ['done 1 8', 'done 0 2'], 'skipped: counts as processed');
+    assert.deepEqual(b.source.said, ['done 1 8', 'done 0 2'], 'a skipped record counts as processed');
   });
 
-  test('stop: the run ends with the error of the handler itself, the record is not passed', async () => {
+  test('with onFailure stop, throws the handler\'s error and does not commit the record', async () => {
     const b = new Bench({ retry: { attempts: 1 }, concurrency: 3, order: 'none' });
     b.source.push(new FakePartition(0), [1, null], [2, null], [3, null]);
     await settled();
@@ -245,7 +245,7 @@ describe('run', () => {
     assert.deepEqual(b.source.said, ['done 0 2', 'commit', 'unsubscribed']);
   });
 
-  test('a dead letter that can be sent later is sent later; only then is the record done', async () => {
+  test('retries a dead letter and marks the record as done only after it is sent', async () => {
     const b = new Bench({ retry: { attempts: 1, backoff: { initial: 100 } }, otherwise: deadLetter('dlt') });
     b.sendFails = [new KafkaError('NOT_ENOUGH_REPLICAS', { retriable: true })];
     b.source.push(new FakePartition(0), [1, null], [2, null]);
@@ -260,7 +260,7 @@ describe('run', () => {
     assert.deepEqual(b.calls, ['0:1#1', '0:2#1']);
   });
 
-  test('a dead letter that can never be sent ends the run before its record', async () => {
+  test('stops before the record if its dead letter fails permanently', async () => {
     const b = new Bench({ retry: { attempts: 1 }, otherwise: deadLetter('dlt') });
     b.sendFails = [new KafkaError('MESSAGE_TOO_LARGE', {})];
     b.source.push(new FakePartition(0), [1, null]);
@@ -272,7 +272,7 @@ describe('run', () => {
     assert.deepEqual(b.source.said, ['commit', 'unsubscribed']);
   });
 
-  test('what a serde refused takes its turn and goes the same way, without calling the handler', async () => {
+  test('applies onFailure to an undecodable record in order, without calling the handler', async () => {
     const b = new Bench({ otherwise: deadLetter('dlt') });
     const p = new FakePartition(0);
     b.source.push(p, [1, null]);
@@ -286,7 +286,7 @@ describe('run', () => {
     assert.deepEqual(b.source.said, ['done 0 2', 'done 0 3']);
   });
 
-  test('a batch that keeps failing is handed over record by record', async () => {
+  test('retries a failed batch record by record', async () => {
     const b = new Bench({ batch: { records: 3 }, retry: { attempts: 1 }, otherwise: deadLetter('dlt') });
     b.source.push(new FakePartition(0), [1, null], [2, null], [3, null]);
     await settled();
@@ -299,7 +299,7 @@ describe('run', () => {
     assert.deepEqual(b.source.said, ['done 0 2', 'done 0 3', 'done 0 4']);
   });
 
-  test('revoked: what is in work is waited for until the deadline, then cut off; the other partition goes on', async () => {
+  test('on revocation, waits for handlers until the deadline and then aborts them, while other partitions continue', async () => {
     const b = new Bench({ concurrency: 2 });
     const [p, q] = [new FakePartition(0), new FakePartition(1)];
     b.source.push(p, [1, null], [2, null]);
@@ -317,11 +317,11 @@ describe('run', () => {
     assert.equal(context.signal.aborted, true);
     await b.end('0:1');
     await b.end('1:7');
-    assert.deepEqual(b.source.said, ['done 1 8'], 'the end of 0:1 came too late');
+    assert.deepEqual(b.source.said, ['done 1 8'], '0:1 finished after the deadline');
     assert.deepEqual(b.calls, ['0:1#1', '1:7#1']);
   });
 
-  test('lost: the handler is cut off at once, and what it throws then is no failure', async () => {
+  test('aborts the handler of a lost partition immediately and ignores its error', async () => {
     const b = new Bench({ retry: { attempts: 1 } });
     const [p, q] = [new FakePartition(0), new FakePartition(1)];
     b.source.push(p, [1, null]);
@@ -333,7 +333,7 @@ describe('run', () => {
     assert.deepEqual(b.source.said, ['done 1 8']);
   });
 
-  test('a handler that ends early because it was told to leaves its record to the next owner', async () => {
+  test('leaves a record unprocessed if its handler throws after stopSignal', async () => {
     const b = new Bench({ retry: { attempts: 1 }, otherwise: 'skip' });
     b.source.push(new FakePartition(0), [1, null]);
     await settled();
@@ -343,7 +343,7 @@ describe('run', () => {
     assert.deepEqual(b.source.said, ['commit', 'unsubscribed']);
   });
 
-  test('the end of a run waits no longer than drainTimeout', async () => {
+  test('waits at most drainTimeout for handlers when stopping', async () => {
     const b = new Bench({ drainTimeout: 500 });
     b.source.push(new FakePartition(0), [1, null]);
     await settled();
@@ -355,7 +355,7 @@ describe('run', () => {
     assert.equal(context.signal.aborted, true);
   });
 
-  test("a record that fails again and again is named, until its partition is another member's", async () => {
+  test('reports a repeatedly failing record until its partition is lost', async () => {
     const b = new Bench({ retry: { attempts: Infinity, backoff: { initial: 1, max: 1 } } });
     const partition = new FakePartition(0);
     b.source.push(partition, [1, null]);
@@ -371,7 +371,7 @@ describe('run', () => {
     assert.equal(b.stalled.why, undefined);
   });
 
-  test('the watchdog names the record that a handler keeps, and takes nothing from it', async () => {
+  test('the watchdog reports a slow handler without interrupting it', async () => {
     const messages: ProcessingMessage[] = [];
     const listen = (message: unknown): unknown => messages.push(message as ProcessingMessage);
     processingChannel.subscribe(listen);
@@ -398,7 +398,7 @@ describe('run', () => {
     assert.equal(b.left, false);
   });
 
-  test('watchdog leave: the run ends with the record named, the prefix committed, and the member leaves', async () => {
+  test('with watchdog action leave, fails the run, commits the prefix and leaves the group', async () => {
     const b = new Bench({ watchdog: { after: 1_000, action: 'leave' } });
     b.source.push(new FakePartition(0), [1, null]);
     await settled();
@@ -409,7 +409,7 @@ describe('run', () => {
     assert.deepEqual(b.source.said, ['commit', 'unsubscribed']);
   });
 
-  test('options that cannot be used are refused with their names', () => {
+  test('rejects an invalid option and names it', () => {
     const none = { handler: () => undefined } as unknown as RunOptions<Rec>;
     const context = { random: undefined } as unknown as RunContext;
     assert.throws(

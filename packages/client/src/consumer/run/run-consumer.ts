@@ -261,7 +261,7 @@ class ConsumerRun<R extends ConsumerRecord> {
   }
 
   async #revoke(partitions: readonly OwnedPartition[], deadline: AbortSignal): Promise<void> {
-    const reason = clientError('ABORTED', 'the partition is being given up to another member of the group');
+    const reason = clientError('ABORTED', 'the partition is being revoked');
     for (const partition of partitions) {
       this.#schedule.giveUp(partition);
       this.#calls.end(partition, reason);
@@ -290,7 +290,7 @@ class ConsumerRun<R extends ConsumerRecord> {
     this.#failure ??= failure;
     if (this.#ending.signal.aborted) return;
     const { signal } = this.#options;
-    const reason = signal?.aborted === true ? aborted(signal, 'run') : clientError('CLOSED', 'the run ends');
+    const reason = signal?.aborted === true ? aborted(signal, 'run') : clientError('CLOSED', 'the run is stopping');
     this.#schedule.stop();
     this.#calls.endAll(reason);
     this.#ending.abort(reason);
@@ -307,7 +307,7 @@ class ConsumerRun<R extends ConsumerRecord> {
     const partitions = [...this.#partitions.keys()];
     this.#cutOff(
       partitions,
-      clientError('TIMED_OUT', `the handler did not end within ${timeout} ms of the end of the run`),
+      clientError('TIMED_OUT', `the handler did not finish within ${timeout} ms after the run stopped`),
     );
     this.#schedule.forgetMoved();
     this.#apply();
@@ -331,5 +331,5 @@ class ConsumerRun<R extends ConsumerRecord> {
 function failing({ lane, entries, attempt }: Work<RunRecord<ConsumerRecord>>, error: unknown): string {
   const { topic, partition } = lane.partition.partition;
   const why = error instanceof Error ? error.message : String(error);
-  return `the handler has failed ${attempt} times for the record at ${topic}-${partition} offset ${entries[0]!.offset}, and is called again: ${why}`;
+  return `the handler has failed ${attempt} times for the record at ${topic}-${partition} offset ` + `${entries[0]!.offset}, and will be retried: ${why}`;
 }

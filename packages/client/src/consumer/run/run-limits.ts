@@ -11,10 +11,10 @@ const ORDERS: readonly ProcessingOrder[] = ['partition', 'key', 'none'];
  */
 export function checkedLimits(options: RunOptions<never>): ScheduleLimits {
   if (typeof options.handler !== 'function')
-    throw clientError('INVALID_ARGUMENT', 'run needs a handler: a function');
+    throw clientError('INVALID_ARGUMENT', 'run() requires a `handler` function');
   const order = options.order ?? 'partition';
   if (!ORDERS.includes(order))
-    throw clientError('INVALID_ARGUMENT', `order is 'partition', 'key' or 'none', not ${order as string}`);
+    throw clientError('INVALID_ARGUMENT', `order must be 'partition', 'key' or 'none', got ${order as string}`);
   return {
     order,
     concurrency: whole(options.concurrency ?? 1, 'concurrency'),
@@ -29,6 +29,6 @@ function whole(value: number, name: string): number {
   if (Number.isSafeInteger(value) && value >= 1) return value;
   throw clientError(
     'INVALID_ARGUMENT',
-    `${name} must be a whole number of at least 1, it is ${String(value)}`,
+    `${name} must be a positive integer, got ${String(value)}`,
   );
 }

@@ -163,8 +163,8 @@ class Model {
     const { partition } = work.lane.partition;
     const started = this.started.get(partition);
     if (work.attempt === 1) {
-      assert(!this.closed.has(partition), 'nothing begins of a partition that was given up');
-      for (const entry of work.entries) assert(!started!.has(entry.offset), 'no record begins twice');
+      assert(!this.closed.has(partition), 'no task starts on a revoked partition');
+      for (const entry of work.entries) assert(!started!.has(entry.offset), 'no record starts twice');
     }
     for (const entry of work.entries) started!.add(entry.offset);
     this.live.add(work);
@@ -172,7 +172,7 @@ class Model {
       if (other === work || other.state === 'over') continue;
       // Compare by partition number, including earlier positions.
       if (other.lane.partition.partition.partition !== partition.partition) continue;
-      if (this.limits.order === 'partition') assert.fail('two records of one partition at once');
+      if (this.limits.order === 'partition') assert.fail('two records of one partition ran concurrently');
       if (this.limits.order === 'key')
         assert.notEqual(other.entries[0]!.record.key, work.entries[0]!.record.key);
     }
@@ -183,19 +183,19 @@ class Model {
       if (this.limits.order === 'partition' || record.key === work.entries[0]!.record.key)
         assert(
           this.finished.get(partition)!.has(record.offset),
-          'a record began before one ahead of it was finished',
+          'a record started before its predecessor finished',
         );
     }
   }
 
   onDone(partition: OwnedPartition, nextOffset: number): void {
-    assert(!this.moved.has(partition), 'what is done of a position that was moved counts no more');
-    assert(nextOffset >= (this.done.get(partition) ?? 0), 'what is done never goes back');
+    assert(!this.moved.has(partition), 'no progress is reported for an old position');
+    assert(nextOffset >= (this.done.get(partition) ?? 0), 'the done offset never decreases');
     this.done.set(partition, nextOffset);
     const finished = this.finished.get(partition)!;
     for (const record of this.taken.get(partition)!)
       if (record.offset < nextOffset)
-        assert(finished.has(record.offset), 'done passed a record that is not finished');
+        assert(finished.has(record.offset), 'the done offset passed an unfinished record');
   }
 
   /** Finishes all tasks and checks that nothing is left. */
@@ -212,7 +212,7 @@ class Model {
       assert.equal(
         this.finished.get(partition)!.size,
         this.taken.get(partition)!.length,
-        'every record taken is finished',
+        'every polled record is finished',
       );
       assert(!this.held.has(partition));
     }
@@ -223,7 +223,7 @@ class Model {
 }
 
 for (const order of ['partition', 'key', 'none'] as const) {
-  test(`whatever ends in whatever order, order ${order}: invariants hold and nothing is left`, () => {
+  test(`with order ${order}, the invariants hold for any completion order and nothing leaks`, () => {
     fc.assert(
       fc.property(
         fc.array(step, { maxLength: 80, size: 'max' }),

@@ -86,8 +86,8 @@ function nameOf(work: Work<Fake>): string {
   return `${topic}${partition}:${work.entries.map((entry) => entry.offset).join('+')}`;
 }
 
-describe('work schedule', () => {
-  test('order partition: one record of a partition at a time, partitions side by side', () => {
+describe('task scheduler', () => {
+  test('order partition: runs one record per partition, and partitions concurrently', () => {
     const [a, b] = [owned('a', 0), owned('b', 0)];
     const t = new Transcript().take(a, '1 2').take(b, '7');
     assert.deepEqual(t.said(), ['start a0:1', 'start b0:7']);
@@ -95,7 +95,7 @@ describe('work schedule', () => {
     assert.deepEqual(t.finish('a0:1').said(), ['start a0:2', 'done a0 2']);
   });
 
-  test('order key: the same key one after the other, keys side by side, and only the prefix is done', () => {
+  test('order key: serializes each key, runs keys concurrently and reports only the completed prefix', () => {
     const a = owned('a', 0);
     const t = new Transcript({ order: 'key', concurrency: 3 }).take(a, '1x 2x 3y 5', 9);
     assert.deepEqual(t.said(), ['start a0:1', 'start a0:3', 'start a0:5']);
@@ -104,7 +104,7 @@ describe('work schedule', () => {
     assert.deepEqual(t.finish('a0:2').said(), ['done a0 9']);
   });
 
-  test('a back-off frees the slot and keeps the lane', () => {
+  test('a backoff frees the slot but blocks the queue', () => {
     const [a, b] = [owned('a', 0), owned('b', 0)];
     const t = new Transcript({ concurrency: 1 }).take(a, '1 2').take(b, '7 8');
     assert.deepEqual(t.said(), ['start a0:1']);
@@ -116,12 +116,12 @@ describe('work schedule', () => {
     assert.deepEqual(
       t.finish('b0:7').said(),
       ['start a0:1', 'done b0 8'],
-      'what waited goes before what is new',
+      'a retry starts before new tasks',
     );
     assert.equal(poisoned.attempt, 2);
   });
 
-  test('a dead letter under way frees the slot and keeps the lane', () => {
+  test('a dead letter in flight frees the slot but blocks the queue', () => {
     const [a, b] = [owned('a', 0), owned('b', 0)];
     const t = new Transcript({ concurrency: 1 }).take(a, '1 2').take(b, '7');
     t.said();
@@ -131,7 +131,7 @@ describe('work schedule', () => {
     assert.deepEqual(t.finish('b0:7').said(), ['start a0:2', 'done b0 8']);
   });
 
-  test('given up: nothing new begins, what waits is cancelled, what runs may still be done', () => {
+  test('revoke starts nothing new, cancels retries and lets running tasks finish', () => {
     const a = owned('a', 0);
     const t = new Transcript({ order: 'none', concurrency: 3 }).take(a, '1 2 3 4');
     t.said();
@@ -141,12 +141,12 @@ describe('work schedule', () => {
     assert.deepEqual(t.note().said(), ['cancel a0:2']);
     assert.deepEqual(t.take(a, '5').said(), []);
     assert.deepEqual(t.finish('a0:1').said(), ['done a0 2']);
-    assert.deepEqual(t.finish('a0:3').finish('a0:4').said(), [], '2 was given up: nothing behind it is done');
+    assert.deepEqual(t.finish('a0:3').finish('a0:4').said(), [], '2 was cancelled, so no later offset is done');
     assert.equal(t.schedule.inWork(a), 0);
     assert.equal(t.schedule.records, 0);
   });
 
-  test('lost: what still runs counts no more, and its slots are free', () => {
+  test('remove frees the slots of running tasks and ignores their results', () => {
     const [a, b] = [owned('a', 0), owned('b', 0)];
     const t = new Transcript({ concurrency: 1 }).take(a, '1 2').take(b, '7');
     t.said();
@@ -157,7 +157,7 @@ describe('work schedule', () => {
     assert.deepEqual(t.note().said(), []);
   });
 
-  test('a partition with its share is held, and let go when half is finished', () => {
+  test('holds a partition at its limit and releases it when half is finished', () => {
     const a = owned('a', 0);
     const t = new Transcript({ maxRecordsOfPartition: 4 }).take(a, '1 2 3 4');
     assert.deepEqual(t.said(), ['hold a0', 'start a0:1']);
@@ -165,7 +165,7 @@ describe('work schedule', () => {
     assert.deepEqual(t.finish('a0:2').said(), ['release a0', 'start a0:3', 'done a0 3']);
   });
 
-  test('with the budget used up, a partition with nothing in work still brings a record', () => {
+  test('an idle partition may still poll one record when the budget is exhausted', () => {
     const [a, b] = [owned('a', 0), owned('b', 0)];
     const t = new Transcript({ maxRecords: 4, maxRecordsOfPartition: 8 }).take(a, '1 2 3 4');
     assert.deepEqual(t.said(), ['hold a0', 'start a0:1']);
@@ -174,7 +174,7 @@ describe('work schedule', () => {
     assert.deepEqual(t.finish('b0:7').said(), ['release b0', 'done b0 8']);
   });
 
-  test('markers behind the last record, or alone, move what is done', () => {
+  test('advances the done offset past transaction markers', () => {
     const a = owned('a', 0);
     const t = new Transcript().take(a, '', 4);
     assert.deepEqual(t.said(), ['done a0 4']);
@@ -182,7 +182,7 @@ describe('work schedule', () => {
     assert.deepEqual(t.finish('a0:4').said(), ['start a0:4', 'done a0 6']);
   });
 
-  test('batches are consecutive records of a lane', () => {
+  test('batches consecutive records of one queue', () => {
     const a = owned('a', 0);
     const t = new Transcript({ batch: 3 }).take(a, '1 2 3 4');
     assert.deepEqual(t.said(), ['start a0:1+2+3']);
@@ -192,19 +192,19 @@ describe('work schedule', () => {
     assert.deepEqual(t.finish('a0:1+2+3').said(), ['start a0:4', 'done a0 4']);
   });
 
-  test('a position that is moved: what waits is dropped, what runs is waited for and counts no more', () => {
+  test('a position change drops queued records and waits for running ones without counting them', () => {
     const [before, after, other] = [owned('a', 0), owned('a', 0), owned('b', 0)];
     const t = new Transcript({ concurrency: 3 }).take(before, '5 6 7').take(other, '1');
     assert.deepEqual(t.said(), ['start a0:5', 'start b0:1']);
     t.schedule.moved(before);
-    assert.deepEqual(t.take(after, '0 1').said(), [], '5 is still in its handler');
+    assert.deepEqual(t.take(after, '0 1').said(), [], '5 is still running');
     assert.equal(t.schedule.inWork(after), 1);
-    assert.deepEqual(t.finish('a0:5').said(), ['start a0:0'], 'and is not done');
+    assert.deepEqual(t.finish('a0:5').said(), ['start a0:0'], '5 is not reported as done');
     assert.deepEqual(t.finish('a0:0').said(), ['start a0:1', 'done a0 1']);
-    assert.deepEqual(t.take(before, '8').said(), [], 'a take that was under way');
+    assert.deepEqual(t.take(before, '8').said(), [], 'a late poll for the old position is ignored');
   });
 
-  test('order key: a replayed key waits for its own handler only, through any number of moves', () => {
+  test('order key: a replayed key waits only for its own handler, across several seeks', () => {
     const [first, second, third] = [owned('a', 0), owned('a', 0), owned('a', 0)];
     const t = new Transcript({ concurrency: 5, order: 'key' }).take(first, '5x 6y');
     assert.deepEqual(t.said(), ['start a0:5', 'start a0:6']);
@@ -217,7 +217,7 @@ describe('work schedule', () => {
     assert.equal(t.schedule.records, 5);
   });
 
-  test('a record that waits for its next attempt is dropped with its position, one whose letter is under way is waited for', () => {
+  test('a position change cancels a pending retry but waits for a dead letter in flight', () => {
     const [before, after] = [owned('a', 0), owned('a', 0)];
     const t = new Transcript({ order: 'key' }).take(before, '1x 2y');
     t.schedule.waits(t.work('a0:1'));
@@ -231,7 +231,7 @@ describe('work schedule', () => {
     assert.deepEqual(t.note().said(), ['start a0:2']);
   });
 
-  test('others go on in the place of what ran of a moved position, when its partition is taken away before anything new of it came', () => {
+  test('removing a partition frees the slots of tasks from its earlier position', () => {
     const [before, after, other] = [owned('a', 0), owned('a', 0), owned('b', 0)];
     const t = new Transcript({ concurrency: 1 }).take(before, '1').take(other, '7');
     t.schedule.moved(before);
@@ -240,7 +240,7 @@ describe('work schedule', () => {
     assert.deepEqual(t.note().said(), ['start b0:7']);
   });
 
-  test('what still runs of a moved position is forgotten with the partition, or with the run', () => {
+  test('drops outdated tasks when the partition is removed or the run ends', () => {
     const [before, after] = [owned('a', 0), owned('a', 0)];
     const t = new Transcript().take(before, '1');
     t.schedule.moved(before);

@@ -131,16 +131,15 @@ export class WorkSchedule<R> {
   }
 
   /** Adds polled records. Records of a revoked partition are ignored. */
-  taken(taken: TakenRecords<R>): void {
-    const owned = taken.partition;
+  taken(polled: TakenRecords<R>): void { const owned = polled.partition;
     if (this.#stopped || this.#closed.has(owned) || owned.signal.aborted) return;
     let partition = this.#partitions.get(owned);
     if (partition === undefined) {
       partition = new PartitionWork<R>(owned);
       this.#partitions.set(owned, partition);
     }
-    for (const record of taken.records) this.#enter(partition, record);
-    if (partition.prefix.skipTo(taken.nextOffset)) this.#dirty.add(partition);
+    for (const record of polled.records) this.#enter(partition, record);
+    if (partition.prefix.skipTo(polled.nextOffset)) this.#dirty.add(partition);
     this.#setFull();
     this.#setHeld(partition);
     this.#startWhatMay();

@@ -24,7 +24,7 @@ function filled(
   return { batch, sent };
 }
 
-test('every sender is told of its own record, in order, and who flushes after them', async () => {
+test('resolves each record in order, and flush after them', async () => {
   const { batch, sent } = filled(3);
   const order: string[] = [];
   for (const [index, one] of sent.entries()) void one.then(() => order.push(`record ${index}`));
@@ -41,7 +41,7 @@ test('every sender is told of its own record, in order, and who flushes after th
   assert.deepEqual(order, ['record 0', 'record 1', 'record 2', 'flush']);
 });
 
-test('records of one ms, and some whose senders wait otherwise, keep their own offsets', async () => {
+test('gives correct offsets to records with equal timestamps or gaps between them', async () => {
   const { batch, sent } = filled(5, (index) => 100 + (index >> 1));
   batch.append(102, null, null, undefined);
   batch.append(102, null, null, undefined);
@@ -54,7 +54,7 @@ test('records of one ms, and some whose senders wait otherwise, keep their own o
   );
 });
 
-test('a record may be refused for a reason of its own', async () => {
+test('can reject records with individual errors', async () => {
   const { batch, sent } = filled(2);
   batch.fail(clientError('INVALID_STATE', 'the batch'), (index) =>
     clientError('INVALID_STATE', `record ${index}`),
@@ -64,7 +64,7 @@ test('a record may be refused for a reason of its own', async () => {
   assert.match(String(second?.status === 'rejected' && second.reason), /record 1/);
 });
 
-test('after a split the parts tell, each its own', async () => {
+test('settles each record from its own part after a split', async () => {
   const { batch, sent } = filled(4);
   const parts = splitBatch(batch);
   batch.replacedBy(parts);

@@ -131,6 +131,6 @@ function refused(errorCode: number): KafkaError {
     fatal: !isRetriable(errorCode),
     hint: isRetriable(errorCode)
       ? undefined
-      : 'An idempotent producer needs the right IdempotentWrite on the cluster, or Write on any topic; `idempotent: false` does without.',
+      : 'An idempotent producer needs IdempotentWrite on the cluster or Write on any topic. Grant that ' + 'ACL, or set `idempotent: false`.',
   });
 }

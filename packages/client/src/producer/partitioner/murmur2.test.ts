@@ -6,7 +6,7 @@ import { murmur2, partitionOfKey } from './murmur2.ts';
 
 const COUNTS = [3, 6, 7, 12, 50];
 
-test('hashes and partitions equal those of Java’s client, for keys of all lengths', () => {
+test('matches the Java client\'s hashes and partitions for keys of all lengths', () => {
   const golden = readFileSync(new URL('golden/java-partitions.tsv', import.meta.url), 'utf8');
   const lines = golden.split('\n').filter((line) => line !== '' && !line.startsWith('#'));
   assert.ok(lines.length >= 160);

@@ -7,7 +7,7 @@ import { StickyPartition } from './sticky-partition.ts';
 
 const ALL = [0, 1, 2, 3];
 
-test('it is left at a batch’s worth of bytes when the batch is full, at twice that in any case', () => {
+test('switches after batchSize bytes if the batch is full, and after twice that regardless', () => {
   const sticky = new StickyPartition(new SeededRandom(1));
   const chosen = sticky.choose(ALL, () => 0);
   sticky.appended(99, 100, true);
@@ -20,7 +20,7 @@ test('it is left at a batch’s worth of bytes when the batch is full, at twice 
   assert.equal(sticky.partition, -1);
 });
 
-test('equal queues are chosen equally often, longer ones less often, none never', () => {
+test('chooses equal queues evenly, and longer queues less often but not never', () => {
   const sticky = new StickyPartition(new SeededRandom(2));
   const even = ALL.map(() => 0);
   const skewed = ALL.map(() => 0);

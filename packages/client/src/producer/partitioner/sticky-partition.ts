@@ -63,6 +63,6 @@ export class StickyPartition {
       point -= above - queueLength(candidate);
       if (point < 0) return candidate;
     }
-    throw new Error('a point within the total lies within one of its parts');
+    throw new Error('unreachable: the random point exceeds the total weight');
   }
 }

@@ -205,7 +205,7 @@ export class BatchFates {
       blamed.map((one) => [one.batchIndex, refusal(one.batchIndexErrorMessage ?? answer.errorMessage)]),
     );
     const others = refusal(
-      'another record of the same batch was refused, and a batch is stored whole or not at all',
+      'another record in the same batch was rejected, which fails the whole batch',
       own.values().next().value,
     );
     if (!batch.settled) this.#parts.counters.failedRecords += batch.count;
@@ -221,13 +221,11 @@ export class BatchFates {
     }
     counters.splits++;
     queue.batchLimit = Math.ceil(batch.records.end / 2);
-    const parts = splitBatch(batch);
-    for (const part of parts) {
+    const halves = splitBatch(batch); for (const part of halves) {
       memory.adopt(part.records.bytes.length);
       this.#parts.seal(part);
     }
-    queue.replace(batch, parts, identity.transactional);
-    batch.replacedBy(parts);
+    queue.replace(batch, halves, identity.transactional); batch.replacedBy(halves);
     this.#parts.release(batch);
   }
 

@@ -94,8 +94,8 @@ function refuse(
   });
 }
 
-void describe('answers that are lost', () => {
-  story('a batch that was stored is not stored again', async ({ cluster, partition, client }) => {
+void describe('lost responses', () => {
+  story('a stored batch is not duplicated', async ({ cluster, partition, client }) => {
     let losses = 3;
     cluster.broker(1).on(PRODUCE, (request, _, __, connection) => {
       const answer = produce(partition, request);
@@ -107,7 +107,7 @@ void describe('answers that are lost', () => {
     assert.deepEqual(partition.values, ['a', 'b', 'c']);
   });
 
-  story('a batch that never arrived is sent again', async ({ cluster, partition, client }) => {
+  story('a batch that never arrived is resent', async ({ cluster, partition, client }) => {
     let losses = 3;
     cluster.broker(1).on(PRODUCE, (request, _, __, connection) => {
       if (losses-- <= 0) return produce(partition, request);
@@ -118,7 +118,7 @@ void describe('answers that are lost', () => {
     assert.deepEqual(partition.values, ['a', 'b', 'c']);
   });
 
-  story('no answer within requestTimeout is a lost answer', async ({ cluster, partition, client }) => {
+  story('a request that exceeds requestTimeout is retried', async ({ cluster, partition, client }) => {
     // The first connection stores batches but never responds.
     let silent: unknown;
     cluster.broker(1).on(PRODUCE, (request, _, __, connection) => {
@@ -131,7 +131,7 @@ void describe('answers that are lost', () => {
   });
 
   story(
-    'an answer that leaves the partition out acknowledges nothing',
+    'a response that omits the partition causes a retry',
     async ({ cluster, partition, client }) => {
       let silent = 1;
       cluster
@@ -143,7 +143,7 @@ void describe('answers that are lost', () => {
   );
 
   story(
-    'a batch that never left for its leader is not said to be stored perhaps',
+    'a batch that was never sent is not reported as possibly stored',
     async ({ world, cluster, partition, client }) => {
       const producer = createProducer(client, { deliveryTimeout: 2_000 });
       await producer.send('t', { value: 'a' });
@@ -167,7 +167,7 @@ void describe('answers that are lost', () => {
   );
 
   story(
-    'a leader that goes away with the answer: its follower has the batch, and says so',
+    'the new leader deduplicates a batch whose response was lost in a failover',
     async ({ cluster, partition, client }) => {
       cluster.broker(1).on(PRODUCE, (request) => {
         produce(partition, request);
@@ -186,8 +186,8 @@ void describe('answers that are lost', () => {
   );
 });
 
-void describe('a leader that moved', () => {
-  story('is followed at once when the answer names the next one', async ({ cluster, partition, client }) => {
+void describe('a leader change', () => {
+  story('follows the leader hint without a metadata refresh', async ({ cluster, partition, client }) => {
     await client.topics(['t']);
     const metadata = cluster.asked('Metadata').length;
     partition.leader = 2;
@@ -200,11 +200,11 @@ void describe('a leader that moved', () => {
     }));
     assert.deepEqual(await send(client, ['a', 'b']), [0, 1]);
     assert.deepEqual(partition.values, ['a', 'b']);
-    assert.equal(cluster.asked('Metadata').length, metadata, 'nobody was asked');
+    assert.equal(cluster.asked('Metadata').length, metadata, 'no Metadata request was sent');
   });
 
   story(
-    'a hint that is older than what is known leads nobody back',
+    'ignores a leader hint with an older epoch',
     async ({ cluster, partition, client }) => {
       partition.leader = 2;
       partition.epoch = 9;
@@ -226,7 +226,7 @@ void describe('a leader that moved', () => {
   );
 });
 
-void describe('the version of Produce', () => {
+void describe('Produce version', () => {
   for (const highest of [3, 5, 7, 8, 9, 11, 12, 13]) {
     story(
       `${highest}: ${highest < 13 ? 'topics by name' : 'topics by id'}`,
@@ -244,7 +244,7 @@ void describe('the version of Produce', () => {
   }
 
   story(
-    'a topic without an id is named, whatever the broker speaks',
+    'falls back to topic names if a topic has no id',
     async ({ cluster, partition, client }) => {
       assert.deepEqual(await send(client, ['a']), [0]);
       assert.equal(cluster.asked('Produce')[0]!.version, 12);
@@ -254,7 +254,7 @@ void describe('the version of Produce', () => {
   );
 
   story(
-    'zstd is refused where no broker can read it, and said to be',
+    'rejects zstd with UNSUPPORTED_BY_BROKER on an old broker',
     async ({ partition, client }) => {
       await assert.rejects(send(client, ['a'], { compression: 'zstd' }), { code: 'UNSUPPORTED_BY_BROKER' });
       assert.deepEqual(partition.values, []);
@@ -264,7 +264,7 @@ void describe('the version of Produce', () => {
 });
 
 void describe('the identity of an idempotent producer', () => {
-  story('is asked for until somebody gives one', async ({ cluster, partition, client }) => {
+  story('is requested until a broker provides it', async ({ cluster, partition, client }) => {
     let refusals = 3;
     for (const broker of cluster.brokers)
       broker.on(INIT_PRODUCER_ID, () =>
@@ -278,7 +278,7 @@ void describe('the identity of an idempotent producer', () => {
   });
 
   story(
-    'that is not allowed is told to who sends, with a way out',
+    'fails send() with a hint if it is not authorized',
     async ({ cluster, partition, client }) => {
       for (const broker of cluster.brokers)
         broker.on(INIT_PRODUCER_ID, () =>
@@ -295,7 +295,7 @@ void describe('the identity of an idempotent producer', () => {
   );
 
   story(
-    'takes another epoch, and sends the rest once, when the broker has forgotten it',
+    'bumps the epoch and resends after UNKNOWN_PRODUCER_ID',
     async ({ cluster, partition, client }) => {
       const producer = createProducer(client, {});
       await producer.send('t', { value: 'a' });
@@ -308,14 +308,14 @@ void describe('the identity of an idempotent producer', () => {
       });
       assert.deepEqual((await producer.send('t', { value: 'b' })).offset, 1);
       assert.deepEqual(epochs, ['0/1', '1/0']);
-      assert.equal(cluster.asked('InitProducerId').length, 1, 'nobody else has the id: no broker is asked');
+      assert.equal(cluster.asked('InitProducerId').length, 1, 'the epoch is bumped locally');
       await producer.close();
     },
   );
 });
 
 void describe('a batch that is too large', () => {
-  story('goes in parts, compressed as the whole was', async ({ cluster, partition, client }) => {
+  story('is split into parts with the same compression', async ({ cluster, partition, client }) => {
     const limit = 150;
     const codecs: number[] = [];
     cluster.broker(1).on(PRODUCE, (request) => {
@@ -337,7 +337,7 @@ void describe('a batch that is too large', () => {
     assert.ok(codecs.every((codec) => codec !== 0));
   });
 
-  story('that is one record fails, those with it do not', async ({ cluster, partition, client }) => {
+  story('fails only the oversized record', async ({ cluster, partition, client }) => {
     cluster.broker(1).on(PRODUCE, (request) => {
       const batch = inOnePiece(request.topicData[0]!.partitionData[0]!.records);
       return batch.length > 500 ? refuse(request, ErrorCode.MESSAGE_TOO_LARGE) : produce(partition, request);

@@ -119,13 +119,12 @@ export class ClusterTransport implements ProduceTransport {
     sendings: readonly Sending[],
   ): BatchOutcome[] {
     if (answer?.message === undefined) return sendings.map(() => STORED_SOMEWHERE);
-    const answered = partitionsByTopic(answer.message, topics, answer.version);
-    this.#learnEndpoints(answer.message, answered);
+    const byTopic = partitionsByTopic(answer.message, topics, answer.version); this.#learnEndpoints(answer.message, byTopic);
     return sendings.map(({ queue: { topic, partition } }) => {
-      const found = answered.get(topic)?.get(partition);
+      const found = byTopic.get(topic)?.get(partition);
       if (found !== undefined) return outcomeOf(found);
       return {
-        lost: clientError('PROTOCOL_ERROR', 'the answer does not mention the partition', {
+        lost: clientError('PROTOCOL_ERROR', 'the response omits the partition', {
           topic,
           partition,
           broker: String(answer.broker),
@@ -137,8 +136,7 @@ export class ClusterTransport implements ProduceTransport {
   }
 
   /** Applies the leader hints and endpoints in the response (KIP-951). */
-  #learnEndpoints({ nodeEndpoints }: ProduceResponse, answered: AnsweredTopics): void {
-    for (const [topic, partitions] of answered) {
+  #learnEndpoints({ nodeEndpoints }: ProduceResponse, byTopic: AnsweredTopics): void { for (const [topic, partitions] of byTopic) {
       for (const { index, errorCode, currentLeader } of partitions.values()) {
         if (errorCode === 0 || currentLeader.leaderId < 0) continue;
         const endpoint = nodeEndpoints.find((one) => one.nodeId === currentLeader.leaderId);
@@ -157,7 +155,7 @@ export class ClusterTransport implements ProduceTransport {
 }
 
 function givenUp(): KafkaError {
-  return clientError('TIMED_OUT', 'a batch of the request was given up before it could be sent', {
+  return clientError('TIMED_OUT', 'another batch in the request expired before it could be sent', {
     retriable: true,
   });
 }

@@ -13,7 +13,7 @@ import { ClusterTransport } from './cluster-transport.ts';
 import type { BatchOutcome } from './produce-answer.ts';
 import type { Sending } from './sender.ts';
 
-void it('looks at each topic a few times, whatever their number', async () => {
+void it('accesses each topic a constant number of times', async () => {
   const count = 1_000;
   let looks = 0;
   const image = {
@@ -70,5 +70,5 @@ void it('looks at each topic a few times, whatever their number', async () => {
     outcomes.map((outcome) => 'baseOffset' in outcome && outcome.baseOffset),
     sendings.map((_, index) => ((index >> 1) + 1) * 10 + (index & 1)),
   );
-  assert.ok(looks <= 6 * count, `${looks} looks`);
+  assert.ok(looks <= 6 * count, `${looks} accesses`);
 });

@@ -58,7 +58,7 @@ export class ModelPartition {
   }
 
   append(bytes: Uint8Array): { errorCode: number; baseOffset: number } {
-    assert.equal(batchCrc(bytes, 0), batchComputedCrc(bytes, 0), 'a batch arrives as it was built');
+    assert.equal(batchCrc(bytes, 0), batchComputedCrc(bytes, 0), 'the batch arrives intact');
     const sequence = batchBaseSequence(bytes, 0);
     if (sequence >= 0) {
       const seen = this.#check(bytes, sequence);

@@ -9,25 +9,25 @@ import type { ProducerBatch } from '../batch/producer-batch.ts';
 const HINTS: ReadonlyMap<number, string> = new Map([
   [
     ErrorCode.MESSAGE_TOO_LARGE,
-    'The record is larger than the topic takes: raise its max.message.bytes (or the broker’s message.max.bytes), compress, or send less.',
+    'The record is too large for the topic. Raise its max.message.bytes (or the broker’s ' + 'message.max.bytes), enable compression or send smaller records.',
   ],
   [
     ErrorCode.TOPIC_AUTHORIZATION_FAILED,
-    'The user of this connection needs the right to Write to the topic.',
+    'The principal needs the Write ACL on the topic.',
   ],
   [
     ErrorCode.CLUSTER_AUTHORIZATION_FAILED,
-    'The user of this connection may not do this: an idempotent producer needs IdempotentWrite on the cluster before Kafka 2.8.',
+    'Before Kafka 2.8, an idempotent producer needs the IdempotentWrite ACL on the cluster.',
   ],
   [
     ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
-    'The topic was deleted, or does not exist and auto.create.topics.enable is off: create it first.',
+    'The topic was deleted, or it does not exist and auto.create.topics.enable is off. Create it first.',
   ],
-  [ErrorCode.INVALID_REQUIRED_ACKS, 'Brokers take acks 0, 1 or all.'],
-  [ErrorCode.INVALID_RECORD, 'The topic refuses the record: on a compacted topic every record needs a key.'],
+  [ErrorCode.INVALID_REQUIRED_ACKS, 'Set acks to 0, 1 or all.'],
+  [ErrorCode.INVALID_RECORD, 'The broker rejected the record. On a compacted topic, every record needs a key.'],
   [
     ErrorCode.UNSUPPORTED_COMPRESSION_TYPE,
-    'The broker does not know this compression (zstd needs Kafka 2.1): choose another one.',
+    'The broker does not support this codec (zstd requires Kafka 2.1). Choose another one.',
   ],
   [
     ErrorCode.INVALID_TIMESTAMP,
@@ -35,11 +35,11 @@ const HINTS: ReadonlyMap<number, string> = new Map([
   ],
   [
     ErrorCode.NOT_ENOUGH_REPLICAS,
-    'Fewer replicas are in sync than min.insync.replicas of the topic: bring brokers back, or lower it.',
+    'The partition has fewer in-sync replicas than min.insync.replicas. Restore the brokers or ' + 'lower that config.',
   ],
   [
     ErrorCode.PRODUCER_FENCED,
-    'Another producer with the same transactional id has taken over: close this one.',
+    'Another producer with the same transactional id has fenced this one. Close this producer.',
   ],
 ]);
 
@@ -81,7 +81,7 @@ export function expiredError(
 ): KafkaError {
   const { lastError: last, count } = batch;
   const attempts = batch.attempts - (batch.inFlight && !batch.left ? 1 : 0);
-  const stored = batch.perhapsStored ? '; the broker may have stored them all the same' : '';
+  const stored = batch.perhapsStored ? '; the broker may have stored them' : '';
   return clientError(
     'TIMED_OUT',
     `${count} ${count === 1 ? 'record' : 'records'} not acknowledged within deliveryTimeout (${deliveryTimeout} ms), after ${attempts} ${attempts === 1 ? 'attempt' : 'attempts'}` +
@@ -94,7 +94,7 @@ export function expiredError(
       cause: last,
       hint:
         last?.hint ??
-        (attempts === 0 ? 'Look at whether the leader of the partition can be reached.' : undefined),
+        (attempts === 0 ? 'Check that the partition leader is reachable.' : undefined),
     },
   );
 }
@@ -110,7 +110,7 @@ function wordsOf(last: KafkaError): string {
 /** Creates the error for a batch that was pending when the producer closed. */
 export function closedBatchError(batch: ProducerBatch, why: string): KafkaError {
   const { topic, partition, lastError: cause } = batch;
-  const fate = batch.perhapsStored ? 'the broker may have stored it all the same' : 'it was not stored';
+  const fate = batch.perhapsStored ? 'the broker may have stored it' : 'it was not stored';
   return clientError('CLOSED', `${why}; ${fate}`, { topic, partition, fatal: true, cause });
 }
 

@@ -55,21 +55,21 @@ function run(seed: number, rate: number, deliveryTimeout: number, moves: boolean
 
 function check(world: SenderUnderTest): void {
   for (const fate of world.fates)
-    assert.equal(fate.times, 1, `record ${fate.value} was told ${fate.times} times`);
+    assert.equal(fate.times, 1, `record ${fate.value} was completed ${fate.times} times`);
   for (let partition = 0; partition < 3; partition++) {
     const log = world.log(partition);
     for (let at = 1; at < log.length; at++) {
-      assert.ok(log[at]! > log[at - 1]!, `partition ${partition}: ${log[at]} behind ${log[at - 1]}`);
+      assert.ok(log[at]! > log[at - 1]!, `partition ${partition}: ${log[at]} follows ${log[at - 1]}`);
     }
   }
   for (const { stored, value } of world.fates) {
     if (stored !== undefined) assert.equal(world.log(stored.partition)[stored.offset], value);
   }
-  assert.equal(world.memory.used, 0, 'all memory was given back');
+  assert.equal(world.memory.used, 0, 'all memory was released');
   assert.equal(world.sender.inFlight, 0);
 }
 
-test('an idempotent producer keeps order and stores once, over lost requests, refusals and moved leaders', () => {
+test('an idempotent producer keeps order without duplicates despite lost requests, errors and leader changes', () => {
   fc.assert(
     fc.property(
       fc.nat(),
@@ -82,7 +82,7 @@ test('an idempotent producer keeps order and stores once, over lost requests, re
   );
 });
 
-test('brokers that crash and remember the last batch of each producer alone are sent nothing that they have', () => {
+test('stores no duplicates when brokers crash and remember only the last batch', () => {
   fc.assert(
     fc.property(fc.nat(), (seed) => {
       const random = new SeededRandom(seed);
@@ -111,7 +111,7 @@ test('brokers that crash and remember the last batch of each producer alone are 
   );
 });
 
-test('with time enough and no refusals for good, everything arrives', () => {
+test('delivers every record given enough time and only transient faults', () => {
   fc.assert(
     fc.property(fc.nat(), (seed) => {
       const random = new SeededRandom(seed);

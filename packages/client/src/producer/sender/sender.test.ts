@@ -15,7 +15,7 @@ function faultsInTurn(...faults: Fault[]): () => Fault {
 
 const REFUSED = (errorCode: number): Fault => ({ kind: 'refused', errorCode });
 
-test('a lone record goes at the end of the turn, whatever the linger', () => {
+test('sends a single record at the end of the tick, regardless of linger', () => {
   const world = new SenderUnderTest({ linger: 1000, partitions: 1 });
   world.send(0);
   assert.deepEqual(requests(world), []);
@@ -23,7 +23,7 @@ test('a lone record goes at the end of the turn, whatever the linger', () => {
   assert.deepEqual(requests(world), ['0 ms: broker 0, 1']);
 });
 
-test('records that come while a request is under way go together, when it is answered or linger is over', () => {
+test('batches records while a request is in flight, until the response or linger', () => {
   const world = new SenderUnderTest({ linger: 5, delay: () => 3 });
   world.send(0);
   world.clock.advance(1);
@@ -43,7 +43,7 @@ test('records that come while a request is under way go together, when it is ans
   assert.deepEqual(requests(slow).slice(1), ['10 ms: broker 0, 1', '16 ms: broker 0, 1']);
 });
 
-test('eager: false waits for linger in any case, a flush or short memory ends it', () => {
+test('with eager: false waits for linger unless flushed or short of memory', () => {
   const world = new SenderUnderTest({ linger: 20, eager: false });
   world.send(0);
   world.clock.advance(30);
@@ -59,7 +59,7 @@ test('eager: false waits for linger in any case, a flush or short memory ends it
   assert.deepEqual(requests(world).slice(1), ['30 ms: broker 0, 1', '35 ms: broker 0, 1']);
 });
 
-test('one request for all partitions of a broker, up to maxRequestSize', () => {
+test('combines a broker\'s partitions in one request, up to maxRequestSize', () => {
   const world = new SenderUnderTest({ partitions: 4, brokers: 2, maxRequestSize: 1000 });
   for (let partition = 0; partition < 4; partition++) world.send(partition, 100);
   world.clock.advance(0);
@@ -70,7 +70,7 @@ test('one request for all partitions of a broker, up to maxRequestSize', () => {
   assert.deepEqual(requests(world).slice(2), ['10 ms: broker 0, 1', '10 ms: broker 0, 1']);
 });
 
-test('five requests are under way at most; full batches do not wait for linger', () => {
+test('limits in-flight requests to five and sends full batches without lingering', () => {
   const world = new SenderUnderTest({ batchSize: 300, delay: () => 100 });
   world.send(0);
   world.clock.advance(100);
@@ -81,7 +81,7 @@ test('five requests are under way at most; full batches do not wait for linger',
   assert.equal(world.log().length, 21);
 });
 
-test('until a partition knows the producer, one batch goes at a time: it would take any number, and the second before the first', () => {
+test('sends one batch at a time until the partition knows the producer id', () => {
   const world = new SenderUnderTest({ batchSize: 300, fault: faultsInTurn(REFUSED(3)) });
   for (let count = 0; count < 4; count++) world.send(0, 200);
   world.clock.advance(0);
@@ -95,7 +95,7 @@ test('until a partition knows the producer, one batch goes at a time: it would t
   assert.equal(world.brokers.requests.length, length + 1);
 });
 
-test('full batches of a turn go together, before its end when they fill a request', () => {
+test('sends the full batches of a tick together, and early if they fill a request', () => {
   const world = new SenderUnderTest({ partitions: 4, batchSize: 300, maxRequestSize: 700 });
   for (const partition of [0, 0, 1]) world.send(partition, 200);
   assert.deepEqual(requests(world), []);
@@ -107,7 +107,7 @@ test('full batches of a turn go together, before its end when they fill a reques
   assert.deepEqual(requests(world).slice(1), ['0 ms: broker 0, 1']);
 });
 
-test('after a lost request the batches go again one by one, in order, and what was stored is not stored twice', () => {
+test('resends batches one by one after a lost request, in order and without duplicates', () => {
   const world = new SenderUnderTest({
     batchSize: 300,
     fault: faultsInTurn({ kind: 'lost-after' }, { kind: 'lost-before' }, { kind: 'fine' }),
@@ -122,9 +122,9 @@ test('after a lost request the batches go again one by one, in order, and what w
   assert.ok(world.sender.counters.retries > 0);
 });
 
-test('batches that a broker has and forgot when it crashed are not stored again: the last one is known, and shows the others', () => {
+test('does not duplicate batches that a crashed broker stored but forgot', () => {
   let crashed = false;
-  const world = new SenderUnderTest({
+const world: SenderUnderTest = new SenderUnderTest({
     batchSize: 300,
     delay: () => 5,
     fault: () => (crashed || world.brokers.requests.length < 2 ? { kind: 'fine' } : { kind: 'lost-after' }),
@@ -143,7 +143,7 @@ test('batches that a broker has and forgot when it crashed are not stored again:
   );
 });
 
-test('a batch refused for good fails alone; those behind it get new numbers under another epoch', () => {
+test('fails only a permanently rejected batch and resequences later ones', () => {
   const world = new SenderUnderTest({ batchSize: 300, fault: faultsInTurn(REFUSED(87)) });
   for (let count = 0; count < 4; count++) world.send(0, 200);
   world.clock.advance(1000);
@@ -152,7 +152,7 @@ test('a batch refused for good fails alone; those behind it get new numbers unde
   assert.deepEqual(world.log(), [1, 2, 3]);
 });
 
-test('a broker that forgot the producer gets the batch under the next epoch', () => {
+test('bumps the epoch when the broker has lost the producer\'s state', () => {
   const world = new SenderUnderTest({ fault: faultsInTurn({ kind: 'fine' }, REFUSED(59), REFUSED(47)) });
   world.send(0);
   world.clock.advance(10);
@@ -161,7 +161,7 @@ test('a broker that forgot the producer gets the batch under the next epoch', ()
   assert.deepEqual(world.log(), [0, 1]);
 });
 
-test('NOT_LEADER asks for metadata, and the new leader gets what the old one refused, without a wait', () => {
+test('refreshes metadata on NOT_LEADER and retries on the new leader without backoff', () => {
   const world = new SenderUnderTest({
     brokers: 2,
     retryBackoff: { initial: 500, max: 500 },
@@ -176,7 +176,7 @@ test('NOT_LEADER asks for metadata, and the new leader gets what the old one ref
   assert.deepEqual(world.log(), [0]);
 });
 
-test('without a leader batches wait for one', () => {
+test('holds batches until the partition has a leader', () => {
   const world = new SenderUnderTest({ brokers: 1 });
   world.lead([-1], 1);
   world.send(0);
@@ -189,7 +189,7 @@ test('without a leader batches wait for one', () => {
   assert.equal(world.sender.leaderless, false);
 });
 
-test('deliveryTimeout fails what waits and what is under way, and says whether it may be stored', () => {
+test('fails batches at deliveryTimeout and reports whether they may be stored', () => {
   const world = new SenderUnderTest({ deliveryTimeout: 100, delay: () => 500 });
   world.send(0);
   world.clock.advance(100);
@@ -204,12 +204,11 @@ test('deliveryTimeout fails what waits and what is under way, and says whether i
   assert.doesNotMatch(world.fates[1]?.error?.message ?? '', /may have stored/);
 });
 
-test('a batch behind one that is out of time is stored once, although the first requests of both linger in a broken connection', () => {
+test('stores a batch once although it and an expired predecessor are delayed in a broken connection', () => {
   const lingers: Fault = { kind: 'lost-late', behind: Infinity };
   const cut: Fault = { kind: 'lost-before' };
   let delay = 1;
-  const world = new SenderUnderTest({
-    linger: 0,
+  const world: SenderUnderTest = new SenderUnderTest({ linger: 0,
     deliveryTimeout: 100,
     retryBackoff: { initial: 10, max: 10 },
     delay: () => delay,
@@ -223,7 +222,7 @@ test('a batch behind one that is out of time is stored once, although the first 
   world.clock.advance(20);
   world.send(0);
   world.clock.advance(5);
-  assert.equal(world.brokers.requests.length, 3, 'both were under way together');
+  assert.equal(world.brokers.requests.length, 3, 'both requests were in flight together');
   delay = 1;
   while (world.fates[1]!.error === undefined) world.clock.advance(1);
   const { length } = world.brokers.requests;
@@ -237,7 +236,7 @@ test('a batch behind one that is out of time is stored once, although the first 
   assert.equal(world.memory.used, 0);
 });
 
-test('MESSAGE_TOO_LARGE cuts a batch in two, again if need be, and the next batches are smaller; one record fails', () => {
+test('splits a batch on MESSAGE_TOO_LARGE, repeatedly if needed, and fails a single record', () => {
   const world = new SenderUnderTest({ fault: faultsInTurn(REFUSED(10), REFUSED(10)) });
   for (let count = 0; count < 8; count++) world.send(0, 100);
   world.clock.advance(1000);
@@ -250,7 +249,7 @@ test('MESSAGE_TOO_LARGE cuts a batch in two, again if need be, and the next batc
   assert.equal(alone.memory.used, 0);
 });
 
-test('without idempotence numbers are absent and a retry keeps later batches waiting', () => {
+test('without idempotence, holds later batches during a retry', () => {
   const world = new SenderUnderTest({ idempotent: false, acks: 1, fault: faultsInTurn(REFUSED(19)) });
   world.send(0);
   world.clock.advance(1);
@@ -259,7 +258,7 @@ test('without idempotence numbers are absent and a retry keeps later batches wai
   assert.deepEqual(world.log(), [0, 1]);
 });
 
-test('short memory does not make small batches', () => {
+test('does not create tiny batches under memory pressure', () => {
   const world = new SenderUnderTest({ batchSize: 2048, bufferMemory: 5000, delay: () => 5 });
   let sent = 0;
   while (sent < 300) {

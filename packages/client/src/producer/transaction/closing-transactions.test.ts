@@ -29,7 +29,7 @@ function story(name: string, tell: (story: Story) => Promise<void>): void {
     inEachWorld(async (world) => {
       const cluster = new ScriptedCluster(world, { features: { 'transaction.version': 2 } });
       cluster.topic('t', [{ leader: 1, epoch: 3 }]);
-      const ends: Story['ends'] = [];
+      const ends: ('commit' | 'abort')[] = [];
       const answers: (number | undefined)[] = [];
       cluster
         .broker(1)
@@ -61,8 +61,8 @@ async function outcome(call: Promise<unknown>): Promise<string> {
   }
 }
 
-void describe('a transactional producer that is closed', () => {
-  story('aborts the transaction whose body never ends', async ({ world, producer, ends }) => {
+void describe('closing a transactional producer', () => {
+  story('aborts a transaction whose callback hangs', async ({ world, producer, ends }) => {
     const call = producer.transaction(async (tx) => {
       await tx.send('t', { value: 'a' });
       await new Promise(() => {});
@@ -74,7 +74,7 @@ void describe('a transactional producer that is closed', () => {
     assert.equal(await outcome(producer.transaction(() => {})), 'CLOSED');
   });
 
-  story('aborts once, and tells whoever runs the transaction', async ({ world, producer, ends }) => {
+  story('aborts once and rejects transaction() with CLOSED', async ({ world, producer, ends }) => {
     const call = outcome(
       producer.transaction(async (tx) => {
         await tx.send('t', { value: 'a' });
@@ -88,7 +88,7 @@ void describe('a transactional producer that is closed', () => {
     assert.deepEqual(ends, ['abort']);
   });
 
-  story('waits for the commit that is under way', async ({ world, producer, ends, answers }) => {
+  story('waits for a commit in progress', async ({ world, producer, ends, answers }) => {
     answers.push(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, ErrorCode.COORDINATOR_LOAD_IN_PROGRESS);
     const call = outcome(producer.transaction((tx) => tx.send('t', { value: 'a' })));
     while (ends.length === 0) await world.sleep(1);
@@ -98,7 +98,7 @@ void describe('a transactional producer that is closed', () => {
   });
 
   story(
-    'waits for closeTimeout at most, and leaves nobody waiting',
+    'waits at most closeTimeout and rejects the pending call',
     async ({ world, producer, client, answers }) => {
       answers.push(...Array.from({ length: 100 }, () => ErrorCode.COORDINATOR_LOAD_IN_PROGRESS));
       const call = outcome(producer.transaction((tx) => tx.send('t', { value: 'a' })));
@@ -110,7 +110,7 @@ void describe('a transactional producer that is closed', () => {
     },
   );
 
-  story('leaves nothing of itself with the client', async ({ client, cluster, producer }) => {
+  story('removes its listeners from the client', async ({ client, cluster, producer }) => {
     const listeners = getEventListeners(client.closed, 'abort').length;
     await producer.transaction((tx) => tx.send('t', { value: 'a' }));
     await producer.close();
@@ -124,8 +124,8 @@ void describe('a transactional producer that is closed', () => {
   });
 });
 
-void describe('a transaction that is tried again', () => {
-  story('leaves no listener with the signal of its caller', async ({ producer, answers, ends }) => {
+void describe('a retried transaction', () => {
+  story('leaves no listener on the caller\'s signal', async ({ producer, answers, ends }) => {
     const { signal } = new AbortController();
     answers.push(ErrorCode.TRANSACTION_ABORTABLE, 0, ErrorCode.TRANSACTION_ABORTABLE, 0);
     await producer.transaction((tx) => tx.send('t', { value: 'a' }), { signal });

@@ -95,9 +95,9 @@ export function verdictOfBatch(error: KafkaError, transactionalId: string): Verd
 
 export function fenced(transactionalId: string): KafkaError {
   return brokerError(E.PRODUCER_FENCED, {
-    message: `another producer has taken over the transactional id ${transactionalId}, or its transaction took longer than transactionTimeout`,
+    message: `this producer was fenced: another producer uses the transactional id ${transactionalId}, or ` + 'the transaction exceeded transactionTimeout',
     fatal: true,
-    hint: 'One producer at a time may use a transactional id: give each process its own, and close this producer.',
+    hint: 'Only one producer may use a transactional id at a time. Give each process a unique id, and ' + 'close this producer.',
   });
 }
 

@@ -66,8 +66,8 @@ function opened(protocol: 1 | 2): Play {
   return play;
 }
 
-describe('transaction, protocol 1', () => {
-  test('a partition joins before its first batch, many in one request, each once', () => {
+describe('transaction protocol V1', () => {
+  test('adds each partition once before its first batch, several per request', () => {
     const play = new Play().begin(1);
     assert.equal(play.state.mayProduce('t', 0), false);
     assert.equal(play.answer(0, ID), 'init');
@@ -80,11 +80,11 @@ describe('transaction, protocol 1', () => {
     assert.equal(play.answer(), 'end 7/0 commit');
     assert.equal(play.state.phase, 'idle');
     play.begin(1);
-    assert.equal(play.state.phase, 'open', 'the id and its epoch stay');
-    assert.equal(play.state.mayProduce('t', 0), false, 'in each transaction anew');
+    assert.equal(play.state.phase, 'open', 'the id and epoch are reused');
+    assert.equal(play.state.mayProduce('t', 0), false, 'partitions are added again in each transaction');
   });
 
-  test('a group joins, then its offsets are stored', () => {
+  test('adds the group before committing its offsets', () => {
     const play = opened(1);
     play.state.addOffsets(job());
     assert.equal(play.answer(), 'add-offsets 7/0 g');
@@ -93,14 +93,14 @@ describe('transaction, protocol 1', () => {
     assert.equal(play.answer(), 'end 7/0 commit');
   });
 
-  test('a transaction without anything in it asks nobody', () => {
+  test('sends no EndTxn for an empty transaction', () => {
     const play = new Play().begin(1);
     play.answer(0, ID);
     play.state.commit();
     assert.equal(play.state.phase, 'idle');
   });
 
-  test('a lost batch: aborted when nothing is in flight, and the next transaction has another epoch', () => {
+  test('after a failed batch, aborts once drained and bumps the epoch', () => {
     const play = opened(1);
     play.batchFails(ErrorCode.MESSAGE_TOO_LARGE);
     assert.equal(play.state.phase, 'failed');
@@ -114,7 +114,7 @@ describe('transaction, protocol 1', () => {
     assert.deepEqual(play.state.id, NEXT);
   });
 
-  test('an abort whose transaction never began is over when the coordinator says so', () => {
+  test('treats INVALID_TXN_STATE as a completed abort if the transaction never started', () => {
     const play = new Play().begin(1);
     play.answer(0, ID);
     play.state.mayProduce('t', 0);
@@ -127,8 +127,8 @@ describe('transaction, protocol 1', () => {
   });
 });
 
-describe('transaction, protocol 2', () => {
-  test('nothing joins by a request of its own, and each end gives the next epoch', () => {
+describe('transaction protocol V2', () => {
+  test('adds nothing explicitly and gets a new epoch from EndTxn', () => {
     const play = new Play().begin(2);
     play.answer(0, ID);
     assert.equal(play.state.mayProduce('t', 0), true);
@@ -141,7 +141,7 @@ describe('transaction, protocol 2', () => {
     assert.deepEqual([play.state.phase, play.state.id], ['open', NEXT]);
   });
 
-  test('a lost batch needs no InitProducerId: the abort gives the epoch', () => {
+  test('needs no InitProducerId after a failed batch', () => {
     const play = opened(2);
     play.batchFails(ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER);
     play.state.abort();
@@ -153,7 +153,7 @@ describe('transaction, protocol 2', () => {
 });
 
 describe('transaction errors', () => {
-  test('another producer has taken over: fatal, whatever was asked', () => {
+  test('fencing is fatal', () => {
     for (const code of [ErrorCode.PRODUCER_FENCED, ErrorCode.INVALID_PRODUCER_EPOCH]) {
       const play = opened(1);
       play.state.commit();
@@ -166,7 +166,7 @@ describe('transaction errors', () => {
     }
   });
 
-  test('a batch with an old epoch aborts; the coordinator tells whether the producer is fenced', () => {
+  test('INVALID_PRODUCER_EPOCH on a batch is abortable, and PRODUCER_FENCED is fatal', () => {
     const play = opened(1);
     play.batchFails(ErrorCode.INVALID_PRODUCER_EPOCH);
     assert.equal(play.state.phase, 'failed');
@@ -174,7 +174,7 @@ describe('transaction errors', () => {
     assert.equal(play.state.phase, 'fatal');
   });
 
-  test('a member that was thrown out cannot commit offsets: abortable', () => {
+  test('a membership error on TxnOffsetCommit is abortable', () => {
     for (const code of [
       ErrorCode.ILLEGAL_GENERATION,
       ErrorCode.UNKNOWN_MEMBER_ID,
@@ -188,7 +188,7 @@ describe('transaction errors', () => {
     }
   });
 
-  test('a commit that can only be aborted is aborted', () => {
+  test('a commit that returns TRANSACTION_ABORTABLE can be aborted', () => {
     const play = opened(2);
     play.state.commit();
     assert.equal(play.answer(ErrorCode.TRANSACTION_ABORTABLE), 'end 7/0 commit');
@@ -199,7 +199,7 @@ describe('transaction errors', () => {
     assert.equal(play.state.phase, 'idle');
   });
 
-  test('a commit is repeated until it is answered', () => {
+  test('a commit is retried on retriable errors', () => {
     const play = opened(1);
     play.state.commit();
     for (const code of [
@@ -212,7 +212,7 @@ describe('transaction errors', () => {
     assert.equal(play.state.phase, 'idle');
   });
 
-  test('an id that the coordinator has forgotten: no end, another id', () => {
+  test('an expired id skips EndTxn and reinitializes', () => {
     const play = opened(1);
     play.state.mayProduce('t', 1);
     play.answer(ErrorCode.INVALID_PRODUCER_ID_MAPPING);
@@ -224,7 +224,7 @@ describe('transaction errors', () => {
     assert.equal(play.next(), 'init 7/0');
   });
 
-  test('no right to the transactional id, or a state that cannot be: fatal', () => {
+  test('an unauthorized transactional id or an invalid state is fatal', () => {
     for (const code of [ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, ErrorCode.INVALID_TXN_STATE]) {
       const play = opened(1);
       play.state.mayProduce('t', 1);
@@ -233,7 +233,7 @@ describe('transaction errors', () => {
     }
   });
 
-  test('a topic without the right to write to it aborts, the producer lives', () => {
+  test('TOPIC_AUTHORIZATION_FAILED is abortable', () => {
     const play = opened(1);
     play.state.mayProduce('secret', 0);
     play.answer(ErrorCode.TOPIC_AUTHORIZATION_FAILED);

@@ -115,9 +115,9 @@ export class Transactions {
     if (this.#open)
       throw clientError(
         'INVALID_STATE',
-        `a transaction of ${this.#identity.transactionalId} is open already`,
+        `${this.#identity.transactionalId} already has an open transaction`,
         {
-          hint: 'A producer has one transaction at a time: await the first, or use another producer with its own transactional id.',
+          hint: 'A producer runs one transaction at a time. Await the first, or use another producer with a ' + 'different transactional id.',
         },
       );
     this.#open = true;
@@ -198,10 +198,10 @@ export class Transactions {
       if (!this.#identity.dead) await this.#identity.abort(async () => {});
       if (!late) throw error;
       const { unreachable } = this.#around;
-      const why = unreachable === undefined ? '' : `; the last try failed with ${unreachable.message}`;
+      const why = unreachable === undefined ? '' : `; the last attempt failed with ${unreachable.message}`;
       throw clientError(
         'TIMED_OUT',
-        `the transaction coordinator of ${this.#identity.transactionalId} gave no producer id within ${timeout} ms${why}`,
+        `the transaction coordinator of ${this.#identity.transactionalId} returned no producer id ` + `within ${timeout} ms${why}`,
         { retriable: true, cause: unreachable ?? error },
       );
     } finally {
@@ -220,7 +220,7 @@ export class Transactions {
     try {
       await this.#identity.abort(() => {
         this.#sends.abortUnsent(
-          clientError('ABORTED', 'the transaction is aborted', { abortable: true, cause: error }),
+          clientError('ABORTED', 'the transaction was aborted', { abortable: true, cause: error }),
         );
         return this.#sends.flush().catch(ignore);
       });
@@ -266,7 +266,7 @@ class OpenTransaction implements Transaction {
       if (group === undefined)
         throw clientError(
           'INVALID_STATE',
-          'the consumer is not a member of its group at the moment, so its offsets cannot be committed',
+          'cannot commit offsets because the consumer is not currently a member of its group',
           {
             abortable: true,
           },
@@ -309,7 +309,7 @@ class OpenTransaction implements Transaction {
     if (this.#ended.signal.aborted)
       return Promise.reject(
         this.#failure?.error ??
-          clientError('INVALID_STATE', 'the transaction is over: send before its callback returns'),
+          clientError('INVALID_STATE', 'the transaction has ended; send records before its callback returns'),
       );
     this.#pending++;
     const promise = this.#call(call);

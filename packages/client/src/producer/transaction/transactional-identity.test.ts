@@ -165,15 +165,15 @@ async function transact(producer: TransactionalProducer, ...values: readonly str
 }
 
 /** Injects `fault` into the first `times` requests of one kind. */
-function first(times: number, name: string, trouble: number | 'lose' | 'lose-after'): Coordinator['trouble'] {
+function first(times: number, name: string, trouble: number | 'lose' | 'lose-after'): Coordinator['fault'] {
   let left = times;
   return (request) => (request === name && left-- > 0 ? trouble : undefined);
 }
 
-void describe('a decision', () => {
+void describe('a commit', () => {
   for (const lost of ['lose', 'lose-after'] as const) {
     story(
-      `whose answer is lost is asked again, and taken once (${lost})`,
+      `is resent after a lost response and applied once (${lost})`,
       async ({ coordinator, partition, producer }) => {
         coordinator.trouble = first(1, 'end', lost);
         assert.equal(await transact(producer, 'a', 'b'), 1);
@@ -201,7 +201,7 @@ void describe('a decision', () => {
   });
 
   story(
-    'waits while the markers of the last one are being written',
+    'is retried while the previous transaction\'s markers are being written',
     async ({ coordinator, partition, producer }) => {
       for (const kind of ['init', 'add', 'end']) {
         coordinator.trouble = first(5, kind, ErrorCode.CONCURRENT_TRANSACTIONS);
@@ -213,7 +213,7 @@ void describe('a decision', () => {
   );
 
   story(
-    'that nobody answers any more is not known, and said so',
+    'without a response reports an unknown outcome on close',
     async ({ world, client, coordinator, producer }) => {
       coordinator.trouble = (request) => (request === 'end' ? 'lose' : undefined);
       const outcome = transact(producer, 'a').then(
@@ -228,8 +228,8 @@ void describe('a decision', () => {
   );
 });
 
-void describe('a producer that was taken over', () => {
-  story('commits nothing, and never calls a body again', async ({ coordinator, producer }) => {
+void describe('a fenced producer', () => {
+  story('commits nothing and never runs another callback', async ({ coordinator, producer }) => {
     await transact(producer, 'a');
     await assert.rejects(
       producer.transaction(async (tx) => {
@@ -239,16 +239,16 @@ void describe('a producer that was taken over', () => {
       { code: 'PRODUCER_FENCED', fatal: true },
     );
     await assert.rejects(
-      producer.transaction(() => assert.fail('the body is not called')),
+      producer.transaction(() => assert.fail('the callback must not be called')),
       { code: 'PRODUCER_FENCED' },
     );
     assert.deepEqual(coordinator.decisions, ['commit']);
   });
 });
 
-void describe('a transaction that fails', () => {
+void describe('a failed transaction', () => {
   story(
-    'in its body is aborted, and the error is the application’s own',
+    'is aborted if its callback throws, and the error is rethrown unchanged',
     async ({ coordinator, producer }) => {
       const own = new Error('no money');
       await assert.rejects(
@@ -265,7 +265,7 @@ void describe('a transaction that fails', () => {
   );
 
   story(
-    'with a send that nobody waited for is aborted, and the next one has another epoch',
+    'is aborted if an unawaited send fails, and the next one has a new epoch',
     async ({ cluster, coordinator, partition, producer }) => {
       cluster.broker(1).on(PRODUCE, ({ topicData }) =>
         newProduceResponse({
@@ -309,7 +309,7 @@ void describe('a transaction that fails', () => {
   );
 
   story(
-    'whose partition cannot join is begun anew, when that passes',
+    'is retried after a transient AddPartitionsToTxn error',
     async ({ coordinator, partition, producer }) => {
       coordinator.trouble = first(1, 'add', ErrorCode.TRANSACTION_ABORTABLE);
       const calls = await transact(producer, 'a');

@@ -108,7 +108,7 @@ export class TransactionalIdentity implements ProducerIdentity {
     const { phase, error } = this.#state;
     if (phase === 'fatal' || phase === 'failed') return error;
     if (phase === 'starting' || phase === 'open') return undefined;
-    return clientError('INVALID_STATE', 'a transactional producer sends inside of a transaction only', {
+    return clientError('INVALID_STATE', 'a transactional producer can send only inside a transaction', {
       hint: 'Use producer.transaction(async (tx) => { await tx.send(...) }).',
     });
   }
@@ -196,7 +196,7 @@ export class TransactionalIdentity implements ProducerIdentity {
   #aborting(): KafkaError {
     return clientError(
       'INVALID_STATE',
-      `the transaction of ${this.transactionalId} is being aborted, or is over`,
+      `the transaction of ${this.transactionalId} is being aborted or has ended`,
       { abortable: true },
     );
   }
@@ -290,7 +290,7 @@ export class TransactionalIdentity implements ProducerIdentity {
     return clientError(
       'CLOSED',
       unknown
-        ? `the producer was closed while the transaction of ${this.transactionalId} was being ended: whether it was is not known`
+        ? `the producer was closed while the transaction of ${this.transactionalId} was ending, so its ` + 'outcome is not known'
         : 'the producer was closed',
     );
   }

@@ -54,15 +54,15 @@ export function createTransactionalProducer(
 ): TransactionalProducer {
   const { transactionalId, transactionTimeout = DEFAULT_TRANSACTION_TIMEOUT, ...rest } = options;
   if (typeof transactionalId !== 'string' || transactionalId === '')
-    throw clientError('INVALID_ARGUMENT', 'transactionalId is a text that is not empty');
+    throw clientError('INVALID_ARGUMENT', 'transactionalId must be a non-empty string');
   if (!Number.isInteger(transactionTimeout) || transactionTimeout < 1 || transactionTimeout > 2 ** 31 - 1)
     throw clientError(
       'INVALID_ARGUMENT',
-      `transactionTimeout is a whole number of ms, at least 1, not ${String(transactionTimeout)}`,
+      `transactionTimeout must be a positive integer number of ms, got ${String(transactionTimeout)}`,
     );
   if (rest.idempotent === false)
-    throw clientError('INVALID_ARGUMENT', 'a transactional producer is idempotent', {
-      hint: 'Leave out `idempotent`.',
+    throw clientError('INVALID_ARGUMENT', 'a transactional producer must be idempotent', {
+      hint: 'Remove the `idempotent` option.',
     });
   const identity = new TransactionalIdentity(cluster, { transactionalId, transactionTimeout });
   const producer = createProducer(cluster, { ...rest, idempotent: true }, identity);

@@ -32,7 +32,7 @@ export const hdfs = defineSink({
   settings: {
     'hdfs.url': {
       ...WEBHDFS_URL,
-      kind: "WebHDFS's address, such as http://namenode:9870, or hdfs://namenode:8020",
+      kind: 'a WebHDFS address such as http://namenode:9870, or hdfs://namenode:8020',
       parse: (value: string) => (RPC_URL.test(value) ? value : WEBHDFS_URL.parse(value)),
     },
     'hadoop.user': optional(text('the user that owns the files')),

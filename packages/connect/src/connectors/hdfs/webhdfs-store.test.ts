@@ -72,7 +72,7 @@ function storeOf(url: string): WebHdfsStore {
   return new WebHdfsStore({ url: `${url}/webhdfs/v1`, folder: '/topics', login: {}, target });
 }
 
-void test('brings files, gives them names once, and claims a name for one alone', async (t) => {
+void test('uploads files, renames them idempotently, and lets only one caller claim a name', async (t) => {
   const { url, files } = await hadoop(t);
   const staging = mkdtempSync(join(tmpdir(), 'moldau-hdfs-'));
   t.after(() => rmSync(staging, { recursive: true }));
@@ -95,7 +95,7 @@ void test('brings files, gives them names once, and claims a name for one alone'
   );
 });
 
-void test('says who does not answer', async () => {
+void test('names the endpoint that cannot be reached', async () => {
   const server = createServer().listen(0, '127.0.0.1');
   await once(server, 'listening');
   const { port } = server.address() as AddressInfo;

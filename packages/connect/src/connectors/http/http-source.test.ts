@@ -15,7 +15,7 @@ async function post(running: RunningConnectors, body: string, headers = {}): Pro
   return await fetch(running.status[0]!.address!, { method: 'POST', body, headers });
 }
 
-void test('answers when the records are stored, with the field as key', async () => {
+void test('responds once the records are stored, and uses key.field as the key', async () => {
   await using broker = await startBroker({ topics: { clicks: 1 } });
   await using running = await collector(broker, { 'key.field': 'visitor' });
   assert.equal((await post(running, '{"visitor":"a","page":"/"}')).status, 204);
@@ -36,7 +36,7 @@ void test('answers when the records are stored, with the field as key', async ()
   ]);
 });
 
-void test('refuses what it cannot take, by the status', async () => {
+void test('rejects invalid requests with the matching status', async () => {
   await using broker = await startBroker({ topics: { clicks: 1 } });
   await using running = await collector(broker, { 'max.body.bytes': 100 });
   const address = running.status[0]!.address!;
@@ -48,7 +48,7 @@ void test('refuses what it cannot take, by the status', async () => {
   assert.equal(running.status[0]!.records, 0);
 });
 
-void test('takes no request of thousands of records, and no address for another', async () => {
+void test('rejects a request with over 1000 records, and limits each client address separately', async () => {
   await using broker = await startBroker({ topics: { clicks: 1 } });
   await using running = await collector(broker, { 'max.requests': 10, 'address.header': 'X-Forwarded-For' });
   const from = async (...addresses: string[]): Promise<number> =>
@@ -67,7 +67,7 @@ void test('takes no request of thousands of records, and no address for another'
   silent.destroy();
 });
 
-void test('lets pages of the named origins send, and no address too much', async () => {
+void test('allows only the configured origins, and rate-limits each address', async () => {
   await using broker = await startBroker({ topics: { clicks: 1 } });
   await using running = await collector(broker, { 'cors.origins': 'https://shop.example', 'max.rate': 1 });
   const address = running.status[0]!.address!;

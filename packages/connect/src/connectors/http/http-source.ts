@@ -10,28 +10,28 @@ import { createCollector } from './collector.ts';
 
 export const httpSource = defineSource({
   name: 'http',
-  doc: 'takes what pages send with navigator.sendBeacon or POST, as JSON',
+  doc: 'receives JSON events that web pages send with navigator.sendBeacon or POST',
   settings: {
-    port: whole('where it listens; 0: a free one', { max: 65_535 }),
-    host: text('on which address', { default: '127.0.0.1' }),
-    path: text('of the URL', { default: '/collect' }),
-    'key.field': optional(text('the field that is the key of a record')),
-    'cors.origins': list('pages that may send, such as https://shop.example; *: all', { default: ['*'] }),
-    'max.body.bytes': whole('bytes that one request may have', { default: 65_536, min: 1 }),
-    'max.requests': whole('requests that are worked on at the same time, a tenth of them of one address', {
+    port: whole('the port to listen on; 0 picks a free port', { max: 65_535 }),
+    host: text('the address to listen on', { default: '127.0.0.1' }),
+    path: text('the URL path that accepts events', { default: '/collect' }),
+    'key.field': optional(text('the field to use as the record key')),
+    'cors.origins': list('the allowed CORS origins, such as https://shop.example; * allows all', { default: ['*'] }),
+    'max.body.bytes': whole('maximum size of a request body, in bytes', { default: 65_536, min: 1 }),
+    'max.requests': whole('maximum number of concurrent requests; one client address may use a tenth of them', {
       default: 1000,
       min: 1,
     }),
-    'max.connections': whole('open connections; at the limit, the oldest idle one is closed for a new one', {
+    'max.connections': whole('maximum number of open connections; at the limit, the oldest idle one is closed for a new one', {
       default: 4000,
       min: 1,
     }),
-    'max.rate': whole('requests that one address may send in a second', { default: 100, min: 1 }),
+    'max.rate': whole('maximum number of requests per second from one client address', { default: 100, min: 1 }),
     'address.header': optional(
-      text('the header in which a proxy in front tells the address; of several in it the last counts'),
+      text('the header in which a reverse proxy reports the client address; its last entry is used'),
     ),
   },
-  check: ({ path }) => (path.startsWith('/') ? [] : ['"path" has to begin with /.']),
+  check: ({ path }) => (path.startsWith('/') ? [] : ['"path" must start with /.']),
   async open({ settings, clock, send }) {
     const field = settings['key.field'];
     const server = createCollector({
@@ -52,7 +52,7 @@ export const httpSource = defineSource({
     server.listen(settings.port, settings.host);
     await once(server, 'listening').catch((error: unknown) => {
       throw new ConnectorFailure(
-        `It cannot listen on ${settings.host}:${settings.port}: ${messageOf(error)}. Choose another "port" or "host".`,
+        `Cannot listen on ${settings.host}:${settings.port}: ${messageOf(error)}. Choose another ` + '"port" or "host".',
       );
     });
     const { port } = server.address() as AddressInfo;

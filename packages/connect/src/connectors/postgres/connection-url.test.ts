@@ -33,7 +33,7 @@ void test('derives the TLS mode as the JDBC driver does', () => {
     assert.equal(parseConnectionUrl(`jdbc:postgresql://a/b?${query}`).ssl.mode, mode);
 });
 
-void test('rejects what it cannot apply, without quoting secrets', () => {
+void test('rejects unsupported URLs and parameters without quoting secrets', () => {
   const errors = {
     'jdbc:mysql://a/b?password=hidden': /driver "mysql"/,
     'postgres://user:hidden@a/b': /user and password/,

@@ -76,7 +76,7 @@ const SETTINGS = {
   'database.time_zone': timeZoneSetting('the former name of use.time.zone'),
   'batch.size': whole('maximum number of records in one transaction', { default: 500, min: 1 }),
   'flush.max.retries': optional(
-    whole('retries after a failure of the database, before the task fails; unlimited by default'),
+    whole('maximum number of retries after a database failure, before the task fails; unlimited by default'),
   ),
   'flush.retry.delay.ms': whole('delay before the first retry', { default: 1000 }),
 };
@@ -117,7 +117,7 @@ export const debeziumPostgres = defineSink({
     if (settings['delete.enabled'] && keyMode !== 'record_key')
       problems.push('"delete.enabled" needs "primary.key.mode" to be record_key.');
     if (settings['field.include.list'] !== undefined && settings['field.exclude.list'] !== undefined)
-      problems.push('"field.include.list" and "field.exclude.list" exclude each other. Remove one.');
+      problems.push('"field.include.list" and "field.exclude.list" are mutually exclusive. Remove one.');
     if (tableFormat(settings).replaceAll(PLACEHOLDER, '').includes('${'))
       problems.push('"collection.name.format" supports only the placeholders ${topic} and ${source.FIELD}.');
     return problems;

@@ -11,7 +11,7 @@ const place = await testDatabase('sink_database');
 after(() => place.drop());
 
 test(
-  'a connection that breaks in a transaction, between two statements, fails the next one and nothing else',
+  'a connection that breaks between two statements of a transaction fails only the next statement',
   { skip: place.missing },
   async () => {
     const database = await PostgresDatabase.open({

@@ -132,15 +132,15 @@ describe('the PostgreSQL sink', { skip: place.missing }, () => {
       records,
       3,
       ({ offset }) => void refused.push(offset),
-      () => Promise.reject(new ConnectorFailure('not without it')),
+      () => Promise.reject(new ConnectorFailure('the record may not be skipped')),
     );
-    await assert.rejects(writer.settle(true), /not without it/);
+    await assert.rejects(writer.settle(true), /may not be skipped/);
     assert.deepEqual([refused, await rows('select n from careful')], [[1], []]);
     assert.equal((await open(target)).position, 0);
     await target.close?.();
   });
 
-  void test('upsert keeps the newest of a key, null deletes it, in the order of the records', async () => {
+  void test('applies upserts and tombstone deletes in record order', async () => {
     const settings = {
       ...CREATES,
       'insert.mode': 'upsert',
@@ -215,7 +215,7 @@ describe('the PostgreSQL sink', { skip: place.missing }, () => {
     await assert.rejects(write('missing', {}, [{ n: 1 }]), /missing does not exist.*"auto.create"/);
   });
 
-  void test('keeps rows apart whose keys differ in milliseconds, bytes or nested fields', async () => {
+  void test('treats keys that differ only in milliseconds, bytes or nested fields as different rows', async () => {
     const keys = {
       times: (n: number) => new Date(1_760_000_000_000 + n * 100),
       bytes: (n: number) => new Uint8Array([0, 0, 1, 128 + n]),
@@ -228,7 +228,7 @@ describe('the PostgreSQL sink', { skip: place.missing }, () => {
     }
   });
 
-  void test('applies changes in order if equal keys are written differently', async () => {
+  void test('applies changes in order if equal keys have different text forms', async () => {
     for (const mode of ['upsert', 'update']) {
       await rows(
         `create table equal_${mode} (id numeric primary key, n int, m int); insert into equal_${mode} values (1)`,
@@ -312,7 +312,7 @@ describe('the PostgreSQL sink', { skip: place.missing }, () => {
     }
   });
 
-  void test('rejects only the record whose field names cannot be columns, and leaves the table alone', async () => {
+  void test('rejects only the record whose field names cannot be columns, without altering the table', async () => {
     const wide = Object.fromEntries(Array.from({ length: 1700 }, (_, n) => [`c${n}`, 1]));
     const poison = [{ '': 1 }, { 'a\0b': 1 }, { xmin: 1 }, { ['n'.repeat(64)]: 1 }, wide, { junk: '\0' }];
     const hostile = parseJson('{"x\\" text); --":"\');--","__proto__":1,"constructor":2}');

@@ -62,7 +62,7 @@ const SETTINGS = {
     default: true,
   }),
   'string.output.value.column.name': optional(
-    text("the column for a value that is a string; record_value under Confluent's class name"),
+    text('the column for a value that is a string. Default with Confluent\'s class name: record_value'),
   ),
   'db.timezone': timeZoneSetting(
     'the time zone of timestamp columns and of times without a zone; UTC by default',
@@ -82,7 +82,7 @@ const SETTINGS = {
   'auto.create': flag('whether a missing table is created', { default: false }),
   'auto.evolve': flag('whether missing columns are added', { default: false }),
   'timestamp.column.type': choice(
-    'the type of new columns for instants; timestamp under a JDBC class name',
+    'the type of new columns for instants. Default with a JDBC class name: timestamp',
     ['timestamptz', 'timestamp'],
     { default: 'timestamptz' },
   ),

@@ -20,7 +20,7 @@ after(async () => {
   if (place.missing === false) await place.drop();
 });
 
-void test('keeps each record once, over two runs, in folders by hour', { skip: place.missing }, async () => {
+void test('stores each record once across two runs, in hourly directories', { skip: place.missing }, async () => {
   await using broker = await startBroker({ topics: { clicks: 1 } });
   await using kafka = connect({ brokers: broker.brokers });
   const { bucket, endpoint, credentials } = place.options;

@@ -22,10 +22,10 @@ export const s3 = defineSink({
   doc: 'writes records to objects in a bucket, exactly once',
   otherNames: ['io.confluent.connect.s3.S3SinkConnector'],
   settings: {
-    's3.bucket.name': text("the bucket. It is created if it is missing, except under Confluent's class name"),
+    's3.bucket.name': text('the bucket. It is created if it is missing, unless connector.class is Confluent\'s class name'),
     'topics.dir': anyText('the key prefix of the archive', { default: 'topics' }),
     's3.credentials.provider.class': choice(
-      'the source of credentials without aws.access.key.id',
+      'the source of credentials if aws.access.key.id is not set',
       ['default'],
       {
         default: 'default',
@@ -90,7 +90,7 @@ export const s3 = defineSink({
   check(settings, given) {
     const problems = [...ARCHIVE_SINK.check(settings, given)];
     if ((settings['aws.access.key.id'] === undefined) !== (settings['aws.secret.access.key'] === undefined))
-      problems.push('"aws.access.key.id" and "aws.secret.access.key" belong together: give both or none.');
+      problems.push('Set both "aws.access.key.id" and "aws.secret.access.key", or neither.');
     return problems;
   },
   async open({ settings, clock, random, tell }) {

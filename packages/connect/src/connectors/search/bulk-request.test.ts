@@ -73,7 +73,7 @@ void test('rejects records without a valid id, value or index name', () => {
     assert.throws(() => lines({ ...sinkRecord(1, 'k', {}), topic }), /not a valid index name/);
 });
 
-void test("classifies each item as stored, the record's fault, the destination's or the operator's", () => {
+void test('classifies each item as stored, conflicting, rejected, retriable or fatal', () => {
   const action = toAction(sinkRecord(1, 'k', {}), OPTIONS)!;
   const outcome = (status: number, type?: string, reason = ''): string =>
     readResponse({ items: [{ index: { status, error: type && { type, reason } } }] }, [action])[0]!.outcome;

@@ -36,7 +36,7 @@ const SETTINGS = {
   'topic.to.external.resource.mapping': optional(list('indexes of individual topics, as topic:index')),
   'topic.index.map': optional(list('the former name of topic.to.external.resource.mapping')),
   'external.resource.usage': choice(
-    'what those names are; aliases and data streams must exist',
+    'the kind of resource that those names refer to; aliases and data streams must already exist',
     ['disabled', 'index', 'datastream', 'alias_index', 'alias_datastream'],
     { default: 'disabled' },
   ),
@@ -79,23 +79,23 @@ const SETTINGS = {
   }),
   'index.write.method': optional(choice("Aiven's name for write.method", ['insert', 'upsert'])),
   'behavior.on.null.values': choice(
-    "what a null value does; ignore under Aiven's class names",
+    'how to handle a null value. Default with Aiven\'s class names: ignore',
     ['fail', 'ignore', 'delete'],
     { default: 'fail' },
   ),
   'behavior.on.null.keys': choice(
-    "offset: a null key gets the id topic+partition+offset; fail under another connector's class name",
+    'how to handle a null key; offset uses the id topic+partition+offset. Default with a Kafka ' + 'Connect class name: fail',
     ['offset', 'fail'],
     { default: 'offset' },
   ),
   'behavior.on.malformed.documents': choice(
-    'what a document does that the index cannot store; fail and report follow errors.tolerance',
+    'how to handle a document that the index cannot store; fail and report follow errors.tolerance',
     ['fail', 'warn', 'ignore', 'report'],
     { default: 'fail' },
   ),
   'behavior.on.version.conflict': optional(
     choice(
-      'what a record does if the stored document has a higher version; overwrite, or ignore with a version header',
+      'how to handle a record whose stored document has a higher version. Default: overwrite, or ' + 'ignore with a version header',
       ['overwrite', 'fail', 'warn', 'ignore', 'report'],
     ),
   ),
@@ -111,7 +111,7 @@ const SETTINGS = {
     min: -1,
   }),
   'connection.compression': flag('whether requests are compressed with gzip', { default: false }),
-  'read.timeout.ms': whole('time limit of one request', { default: 30_000, min: 1, max: 2 ** 31 - 1 }),
+  'read.timeout.ms': whole('the timeout of one request', { default: 30_000, min: 1, max: 2 ** 31 - 1 }),
   ...RETRY_SETTINGS,
 };
 

@@ -168,7 +168,7 @@ export class FollowedLog {
     if (file !== undefined) return { ...tracked, file };
     if (tracked.position > 0)
       this.#reader.log(
-        `${this.path} was replaced, and the old file is not beside it. Any lines after byte ${tracked.position} were not read.`,
+        `${this.path} was replaced, and the old file is not in the same directory. Any lines after ` + `byte ${tracked.position} were not read.`,
       );
     return undefined;
   }

@@ -94,7 +94,7 @@ class LogWorld {
   }
 }
 
-void test('sends lines when they are whole, and goes on there after a restart', async () => {
+void test('sends only complete lines, and resumes a partial line after a restart', async () => {
   const world = new LogWorld();
   assert.deepEqual(await world.look(), []);
   await world.write(LOG, 'one', 'two');
@@ -116,9 +116,9 @@ void test('rejects a line longer than the buffer once, and never sends a fragmen
 });
 
 for (const restarted of [false, true]) {
-  const when = restarted ? 'while nobody reads' : 'while it is read';
+  const when = restarted ? 'while the follower is stopped' : 'while the follower is running';
 
-  void test(`renamed ${when}: the last lines of the old file and all of the new one`, async () => {
+  void test(`reads the rest of the old file and all of the new file after a rename ${when}`, async () => {
     const world = new LogWorld();
     await world.write(LOG, 'one');
     assert.deepEqual(await world.look(), ['one']);
@@ -133,7 +133,7 @@ for (const restarted of [false, true]) {
     assert.deepEqual(await world.look(), ['late']);
   });
 
-  void test(`copied and cut off ${when}: the rest is read from the copy`, async () => {
+  void test(`reads the rest from the copy after copy-and-truncate ${when}`, async () => {
     const world = new LogWorld();
     await world.write(LOG, 'one');
     assert.deepEqual(await world.look(), ['one']);
@@ -145,7 +145,7 @@ for (const restarted of [false, true]) {
     assert.deepEqual(await world.look(), ['two', 'three, which makes the new file longer than the old one']);
   });
 
-  void test(`the pattern names rotated files, too, and they move up ${when}: each line comes once`, async () => {
+  void test(`sends each line once if the pattern also matches rotated files and they are renumbered ${when}`, async () => {
     const world = new LogWorld([`${LOG}*`]);
     await world.write(`${LOG}.1`, 'zero');
     await world.write(LOG, 'one');
@@ -159,7 +159,7 @@ for (const restarted of [false, true]) {
   });
 }
 
-void test('an old file is forgotten when it has not grown for a while; its last line needs no end', async () => {
+void test('stops tracking an idle rotated file, and sends its unterminated last line', async () => {
   const world = new LogWorld();
   await world.write(LOG, 'one');
   await world.look();
@@ -174,7 +174,7 @@ void test('an old file is forgotten when it has not grown for a while; its last 
   assert.equal(world.stored.size, 0);
 });
 
-void test('says so when the old file has gone before it was read to its end', async () => {
+void test('logs a message if the old file was deleted before it was fully read', async () => {
   const world = new LogWorld();
   await world.write(LOG, 'one');
   await world.look();
@@ -185,14 +185,14 @@ void test('says so when the old file has gone before it was read to its end', as
   assert.match(world.told.join(), /access.log was replaced.*after byte 4 were not read/);
 });
 
-void test("goes on where Kafka Connect's own source for files was", async () => {
+void test('resumes from an offset stored by Kafka Connect\'s file source', async () => {
   const world = new LogWorld();
   await world.write(LOG, 'one', 'two');
   world.stored.set(JSON.stringify({ filename: LOG }), { position: 4 });
   assert.deepEqual(await world.look(), ['two']);
 });
 
-void test('lines that cannot be stored come again', async () => {
+void test('retries lines that could not be stored', async () => {
   const world = new LogWorld();
   await world.write(LOG, 'one');
   world.down = true;
@@ -202,7 +202,7 @@ void test('lines that cannot be stored come again', async () => {
   assert.deepEqual(await world.look(), ['one']);
 });
 
-void test('may begin at the end; files that come later are read from their beginning', async () => {
+void test('starts existing files at the end if configured, and later files at the beginning', async () => {
   const world = new LogWorld(['/logs/*.log']);
   await world.write(LOG, 'old');
   world.restart(true);

@@ -4,7 +4,7 @@ import { readLine } from './log-formats.ts';
 
 const COMMON = '203.0.113.7 - ann [20/Dec/2026:09:00:00 +0900] "GET /books?q=1 HTTP/1.1" 200 5120';
 
-void test('reads what web servers write, with its time', () => {
+void test('parses an access log line and uses its time as the timestamp', () => {
   const { value, timestamp } = readLine(
     `${COMMON} "https://shop.example/" "Mozilla/5.0 (\\"X\\")"`,
     'combined',
@@ -28,14 +28,14 @@ void test('reads what web servers write, with its time', () => {
   assert.deepEqual((readLine(COMMON, 'common').value as { agent: unknown }).agent, null);
 });
 
-void test('a request that is none is kept as it came', () => {
+void test('keeps a malformed request line unparsed', () => {
   const line = '::1 - - [20/Dec/2026:09:00:00 +0000] "\\x16\\x03\\xec\\xb1\\x85" 400 - "-" "-"';
   const value = readLine(line, 'combined').value as Readonly<Record<string, unknown>>;
   assert.equal(value['request'], '\u0016\u0003책');
   assert.deepEqual([value['method'], value['size'], value['agent'], value['user']], [null, null, null, null]);
 });
 
-void test('JSON is what it says, text itself, and another format is refused', () => {
+void test('parses JSON, passes text through, and rejects a line of another format', () => {
   assert.deepEqual(readLine('{"a":1}', 'json').value, { a: 1 });
   assert.equal(readLine('{"a":1}', 'text').value, '{"a":1}');
   assert.throws(() => readLine('{', 'json'), { name: 'DataError' });

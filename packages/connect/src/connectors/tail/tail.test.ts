@@ -33,7 +33,7 @@ async function read(broker: TestBroker, count: number): Promise<readonly string[
   return values;
 }
 
-void test('goes on where the last one was, though the log was rotated in between', async (t) => {
+void test('resumes from the stored offset if the log was rotated during a restart', async (t) => {
   await using broker = await startBroker({ topics: { lines: 1 } });
   const file = logFile(t);
   appendFileSync(file, 'one\ntwo\n');
@@ -47,7 +47,7 @@ void test('goes on where the last one was, though the log was rotated in between
   assert.deepEqual(await read(broker, 4), ['one', 'two', 'three', 'four']);
 });
 
-void test('ends at a line of another format, and says what to do; or passes it over', async (t) => {
+void test('fails with a remedy at a malformed line, or skips it with errors.tolerance=all', async (t) => {
   await using broker = await startBroker({ topics: { lines: 1 } });
   const file = logFile(t);
   appendFileSync(file, '{"n":1}\nstarted\n{"n":2}\n');

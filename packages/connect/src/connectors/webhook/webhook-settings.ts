@@ -32,11 +32,11 @@ export const WEBHOOK_SETTINGS = {
   'request.method': choice('the request method', ['POST', 'PUT', 'PATCH'], { default: 'POST' }),
   'http.headers.authorization': optional(secret(text('the Authorization header'))),
   'http.headers.content.type': text('the Content-Type header', { default: 'application/json' }),
-  'http.headers.additional': optional(secret(list('more headers, as name:value'))),
-  headers: optional(secret(text('more headers, as name:value, separated by header.separator'))),
+  'http.headers.additional': optional(secret(list('additional headers, as name:value'))),
+  headers: optional(secret(text('additional headers, as name:value, separated by header.separator'))),
   'sensitive.headers': optional(secret(text('the same as headers'))),
   'header.separator': text('the separator in headers', { default: '|' }),
-  'auth.type': choice('the authentication', ['none', 'basic', 'oauth2'], { default: 'none' }),
+  'auth.type': choice('the authentication method', ['none', 'basic', 'oauth2'], { default: 'none' }),
   'http.authorization.type': optional(
     choice("Aiven's name for auth.type; static sends http.headers.authorization", [
       'none',
@@ -71,33 +71,33 @@ export const WEBHOOK_SETTINGS = {
     ['string', 'json'],
     { default: 'string' },
   ),
-  'batching.enabled': flag('whether a request can have several records; true with http.api.url', {
+  'batching.enabled': flag('whether a request can contain several records. Default with http.api.url: true', {
     default: false,
   }),
-  'batch.max.size': whole('maximum number of records in one request; 1 with http.api.url', {
+  'batch.max.size': whole('maximum number of records in one request. Default with http.api.url: 1', {
     default: 500,
     min: 1,
   }),
   'batch.key.pattern': anyText(
-    'records share a request only if this is equal; ${topic} and ${key} are replaced',
+    'records share a request only if this pattern expands to the same text; ${topic} and ${key} are replaced',
     {
       default: '',
     },
   ),
   'batch.prefix': anyText('the text before the records', { default: '' }),
-  'batch.separator': anyText('the text between the records; a comma with http.api.url', { default: '\n' }),
-  'batch.suffix': anyText("the text after the records; a newline under Aiven's class name", { default: '' }),
+  'batch.separator': anyText('the text between the records. Default with http.api.url: a comma', { default: '\n' }),
+  'batch.suffix': anyText('the text after the records. Default with Aiven\'s class name: a newline', { default: '' }),
   'batch.json.as.array': flag('whether the json format wraps the records in an array', { default: true }),
   'regex.patterns': optional(text('regular expressions that are replaced in each record')),
-  'regex.replacements': anyText('their replacements', { default: '' }),
-  'regex.separator': text('the separator in both lists', { default: '~' }),
+  'regex.replacements': anyText('the replacement for each of regex.patterns', { default: '' }),
+  'regex.separator': text('the separator in regex.patterns and regex.replacements', { default: '~' }),
   'behavior.on.null.values': choice(
-    "what a null value does; ignore with http.api.url, and fail under Aiven's class name",
+    'how to handle a null value. Default with http.api.url: ignore; with Aiven\'s class name: fail',
     ['send', 'ignore', 'log', 'delete', 'fail'],
     { default: 'send' },
   ),
   'behavior.on.error': choice(
-    'what a record does that cannot be delivered; fail follows errors.tolerance',
+    'how to handle a record that cannot be delivered; fail follows errors.tolerance',
     ['fail', 'log', 'ignore'],
     {
       default: 'fail',
@@ -107,8 +107,8 @@ export const WEBHOOK_SETTINGS = {
     statusCodes('the status codes that are retried, such as 404,500-; by default 408,425,429,500-'),
   ),
   ...RETRY_SETTINGS,
-  'http.timeout': whole('time limit of one request, in seconds', { default: 30, min: 1, max: 2_000_000 }),
-  'http.request.timeout.ms': optional(whole('the same in milliseconds', { min: 1, max: MAX_TIMEOUT_MS })),
+  'http.timeout': whole('the timeout of one request, in seconds', { default: 30, min: 1, max: 2_000_000 }),
+  'http.request.timeout.ms': optional(whole('the timeout of one request, in ms; overrides http.timeout', { min: 1, max: MAX_TIMEOUT_MS })),
   'reporter.result.topic.name': optional(text('a topic for the response to each delivered record')),
   'reporter.error.topic.name': optional(text('a topic for the error of each record that was not delivered')),
   'report.errors.as': choice(
@@ -139,7 +139,7 @@ export function webhookDefaults(given: GivenSettings): GivenSettings {
 export function webhookProblems(settings: WebhookSettings): readonly string[] {
   const problems = [...transportProblems(WEBHOOK_TRANSPORT, settings)];
   if ((settings['http.url'] === undefined) === (settings['http.api.url'] === undefined))
-    problems.push('"http.url" is the URL that receives the records. Set either it or "http.api.url".');
+    problems.push('Set exactly one of "http.url" and "http.api.url" to the URL that receives the records.');
   try {
     requestHeaders(settings);
   } catch {

@@ -48,7 +48,7 @@ async function post(
   );
 }
 
-void test('signs as Standard Webhooks says: the example of its specification', () => {
+void test('produces the signature from the example in the Standard Webhooks specification', () => {
   const signed = signatureHeaders(
     signingKey(SECRET)!,
     'msg_p5jXN8AQM9LWM0D4loKWxJek',
@@ -61,7 +61,7 @@ void test('signs as Standard Webhooks says: the example of its specification', (
   });
 });
 
-void test('posts records one by one, or in batches of the wanted form', async (t) => {
+void test('posts records one by one, or in batches with the configured framing', async (t) => {
   const { url, received } = await receiver(t, () => 204);
   await post(url, { 'http.headers.authorization': 'Bearer x', 'http.headers.additional': 'x-shop:moonjar' });
   assert.deepEqual(
@@ -80,7 +80,7 @@ void test('posts records one by one, or in batches of the wanted form', async (t
   assert.match(String(received[0]!.headers['webhook-signature']), /^v1,.{44}$/);
 });
 
-void test('classifies responses as the fault of a record, the config or the receiver', async (t) => {
+void test('classifies responses as record errors, config errors or retriable errors', async (t) => {
   const { url } = await receiver(t, (body) => (body.includes('3') ? 422 : 200));
   assert.match(
     (await post(url, { 'batching.enabled': true })).join(),

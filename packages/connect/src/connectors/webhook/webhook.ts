@@ -38,7 +38,7 @@ export const webhook = defineSink({
     'kafka.retry.backoff.ms': 'retry.backoff.ms is the only backoff',
     'max.outstanding.records': 'buffer.memory is the limit, in bytes',
     'http.connect.timeout.ms': 'http.request.timeout.ms also limits connecting',
-    'ssl.enabled': 'the scheme of the URL decides',
+    'ssl.enabled': 'the scheme of the URL determines whether TLS is used',
     'confluent.license': 'no license is needed',
     'confluent.topic.': "they configure the topic for Confluent's license",
     'reporter.':

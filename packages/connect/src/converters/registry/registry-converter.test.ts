@@ -48,7 +48,7 @@ const VALUE = {
 };
 
 for (const name of ['avro', 'protobuf', 'json-schema'] as const)
-  void test(`${name}: what a source describes is registered once, and comes back as it was`, async () => {
+  void test(`${name}: registers a source's schema once, and round-trips the value`, async () => {
     await using registry = await startTestRegistry();
     const sent = await converter(name, registry).write({ schema: CLICK, value: VALUE }, 'clicks');
     assert.equal(sent![0], 0);
@@ -62,7 +62,7 @@ for (const name of ['avro', 'protobuf', 'json-schema'] as const)
     assert.equal(registry.requests, asked);
   });
 
-void test('the newest schema of the subject is for sources that say nothing about their data', async () => {
+void test('writes schemaless records with the subject\'s latest schema if use.latest.version is set', async () => {
   await using registry = await startTestRegistry();
   const value = { page: '/', n: 1 };
   const data: Data = { schema: undefined, value };
@@ -85,7 +85,7 @@ void test('the newest schema of the subject is for sources that say nothing abou
   await assert.rejects(refused({ page: 7 }), /Field "page": Expected a string, but found 7/);
 });
 
-void test('messages of Protobuf are found by their numbers, in files that import others', async () => {
+void test('resolves Protobuf message indexes in a schema with references', async () => {
   await using registry = await startTestRegistry();
   registry.add(
     'common.proto',
@@ -105,7 +105,7 @@ void test('messages of Protobuf are found by their numbers, in files that import
   assert.equal(schema?.name, 'shop.Outer.Paid');
 });
 
-void test('a registry that is away is waited for; an unknown schema refuses the record', async () => {
+void test('retries if the registry is unavailable, and rejects a record with an unknown schema id', async () => {
   await using registry = await startTestRegistry();
   const of = converter('avro', registry);
   const read = async (id: number): Promise<unknown> => of.read(Buffer.from([0, 0, 0, 0, id, 0]), 'clicks');
@@ -121,7 +121,7 @@ void test('a registry that is away is waited for; an unknown schema refuses the 
   assert.throws(() => of.read(Buffer.from('{}'), 'clicks'), /does not start with the magic byte 0/);
 });
 
-void test('logs in, and says which setting is wrong when it may not', async () => {
+void test('authenticates, and names the config to fix if the credentials are rejected', async () => {
   await using registry = await startTestRegistry({ login: 'me:secret' });
   registry.add('clicks-value', 'AVRO', '"string"');
   const read = async (login: string): Promise<unknown> =>

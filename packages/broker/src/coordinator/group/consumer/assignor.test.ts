@@ -21,7 +21,7 @@ const groups = fc.record({
 });
 
 for (const [name, assign] of Object.entries(ASSIGNORS)) {
-  test(`${name}: each partition has one reader, who subscribes to its topic`, () => {
+  test(`${name}: assigns each partition to exactly one subscriber of its topic`, () => {
     fc.assert(
       fc.property(groups, ({ counts, rounds }) => {
         let targets: ReadonlyMap<string, TargetPartitions> = new Map();
@@ -50,7 +50,7 @@ for (const [name, assign] of Object.entries(ASSIGNORS)) {
   });
 }
 
-test('uniform: where all subscribe to the same, none reads two more than another; whoever joins takes only its share', () => {
+test('uniform: with equal subscriptions, sizes differ by at most one and partitions move only to the new member', () => {
   fc.assert(
     fc.property(
       fc.array(fc.integer({ min: 1, max: 9 }), { minLength: 4, maxLength: 4 }),
@@ -75,7 +75,7 @@ test('uniform: where all subscribe to the same, none reads two more than another
   );
 });
 
-test('uniform: those who have too many keep the lowest partitions', () => {
+test('uniform: members above their quota keep their lowest partitions', () => {
   const joined = ['a', 'b', 'c'].map((_, last, ids) => ids.slice(0, last + 1));
   let targets: ReadonlyMap<string, TargetPartitions> = new Map();
   const told = joined.map((ids) => {
@@ -86,7 +86,7 @@ test('uniform: those who have too many keep the lowest partitions', () => {
   assert.deepEqual(told, [['0 1 2 3 4 5'], ['0 1 2', '3 4 5'], ['0 1', '3 4', '2 5']]);
 });
 
-test('range: static members first, each a range, the first ones get what is left over', () => {
+test('range: orders static members first and gives the remainder to the first members', () => {
   const members = [
     subscriber('b', ['t0']),
     subscriber('a', ['t0', 't1']),

@@ -160,7 +160,7 @@ function transitionFor(
   const transition = new ConsumerTransition(noGroup(groupId), context, state);
   if (classic === undefined) {
     if (state.groupCount < state.settings.maxGroupsPerPartition && state.room > 0) return transition;
-    return refused('GROUP_MAX_SIZE_REACHED', 'The coordinator has no room for another group.');
+    return refused('GROUP_MAX_SIZE_REACHED', `Cannot create group '${groupId}': the coordinator has reached ` + 'moldau.group.max.groups.per.partition or its memory limit.');
   }
   if (classic.members.size > 0) return upgrade(transition, classic) ?? transition;
   // Replace the empty classic group. Its committed offsets are retained.

@@ -106,7 +106,7 @@ class Group {
     const readers = new Map<string, string>();
     for (const { name, reads } of await this.known()) {
       for (const partition of reads) {
-        assert(!readers.has(partition), `${partition} is read by ${readers.get(partition)} and ${name}`);
+        assert(!readers.has(partition), `${partition} is consumed by both ${readers.get(partition)} and ${name}`);
         readers.set(partition, name);
       }
     }
@@ -176,7 +176,7 @@ async function act(
   }
 }
 
-test('no partition has two readers, and in the end each has one', async () => {
+test('no partition ever has two owners, and each has one after the group converges', async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(action, { minLength: 1, maxLength: 60 }), async (steps) => {
       const of = () => ({

@@ -12,7 +12,7 @@ export const CONSUMER_SCENARIO_SETTINGS = {
 
 export const CONSUMER_SCENARIOS: Readonly<Record<string, (t: ConsumerTranscript) => Promise<void>>> = {
   ...MEMBER_SCENARIOS,
-  'requests that make no sense': async (t) => {
+  'invalid requests are rejected': async (t) => {
     await t.join('a');
     await t.join('a', 'orders', { topicPartitions: null });
     await t.join('a', 'orders', { rebalanceTimeoutMs: -1 });
@@ -39,7 +39,7 @@ export const CONSUMER_SCENARIOS: Readonly<Record<string, (t: ConsumerTranscript)
     await t.join('d', '');
     await t.describe();
   },
-  'static members come back': async (t) => {
+  'a static member leaves temporarily and rejoins': async (t) => {
     await t.join('a', 'orders', { instanceId: 'i' });
     await t.join('b', 'orders', { instanceId: 'i' });
     await t.commit('a', 1);
@@ -54,7 +54,7 @@ export const CONSUMER_SCENARIOS: Readonly<Record<string, (t: ConsumerTranscript)
     await t.leave('b', { instanceId: 'i' });
     await t.describe();
   },
-  'whoever does not let go is taken out': async (t) => {
+  'a member that does not revoke its partitions in time is removed': async (t) => {
     await t.join('a');
     await t.join('b');
     await t.beat('a', { topicPartitions: null });
@@ -66,7 +66,7 @@ export const CONSUMER_SCENARIOS: Readonly<Record<string, (t: ConsumerTranscript)
     await t.beat('a');
     await t.describe();
   },
-  'a classic member among others': async (t) => {
+  'a classic member joins a consumer group': async (t) => {
     await t.join('z');
     await t.joinClassic('a');
     await t.syncClassic('a');
@@ -85,7 +85,7 @@ export const CONSUMER_SCENARIOS: Readonly<Record<string, (t: ConsumerTranscript)
     await t.leaveClassic('z');
     await t.describe();
   },
-  'a classic group takes a member of the new protocol, and is left by it': async (t) => {
+  'a classic group is upgraded and downgraded online': async (t) => {
     await t.joinClassic('a');
     await t.pass(700);
     await t.join('z');

@@ -35,7 +35,7 @@ const topicsOf = (world: CoordinatorWorld, { assignment }: ConsumerGroupHeartbea
     .map(({ topicId }) => [...world.topics].find(([, { id }]) => id === uuidToString(topicId))?.[0] ?? '?')
     .toSorted();
 
-test('a member is given what its expression matches with the answer to its join, and later topics too', async () => {
+test('assigns matching topics in the join response and picks up topics created later', async () => {
   const world = await CoordinatorWorld.start();
   const joined = await beat(world, joining('ord.*'));
   assert.deepEqual(topicsOf(world, joined), ['orders']);
@@ -48,7 +48,7 @@ test('a member is given what its expression matches with the answer to its join,
   assert.deepEqual(topicsOf(world, later), ['orders', 'orders-2']);
 });
 
-test('who subscribes to names as well is given these first, and soon after what the expression matches', async () => {
+test('assigns topics subscribed by name first, and regex matches shortly after', async () => {
   const world = await CoordinatorWorld.start();
   const given: string[][] = [];
   const note = (answer: ConsumerGroupHeartbeatResponse): number => {
@@ -67,18 +67,18 @@ test('who subscribes to names as well is given these first, and soon after what 
   assert.deepEqual(given, [[], ['payments'], ['orders', 'payments']]);
 });
 
-test('an expression matches no topic that the member may not describe', async () => {
+test('a regex does not match topics that the member is not authorized to describe', async () => {
   const world = await CoordinatorWorld.start();
   const joined = await beat(world, joining('.*'), (topic) => topic === 'payments');
   assert.deepEqual(topicsOf(world, joined), ['payments']);
 });
 
-test('what is no regular expression is refused', async () => {
+test('rejects an invalid regular expression', async () => {
   const world = await CoordinatorWorld.start();
   assert.equal(errorName((await beat(world, joining('('))).errorCode), 'INVALID_REGULAR_EXPRESSION');
 });
 
-test('the expression is forgotten with its last member, and known after a restart', async () => {
+test('a resolved regex survives a restart and is removed with its last subscriber', async () => {
   const world = await CoordinatorWorld.start();
   const { memberEpoch } = await beat(world, joining('pay.*'));
   await world.restart();

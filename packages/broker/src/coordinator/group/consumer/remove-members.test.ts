@@ -10,7 +10,7 @@ import { heartbeatOf } from './heartbeat-fixture.ts';
 
 const SESSION_MS = 45_000;
 
-test('a leave does not make another member live for ever', () => {
+test('a leave does not cancel the pending expiry of another member', () => {
   const state = new GroupState(DEFAULT_GROUP_SETTINGS, new UndoLog());
   const at = (monotonicMs: number): DecisionContext => ({
     nowMs: monotonicMs,

@@ -7,13 +7,13 @@ const payments: HashedTopic = { name: 'payments', id: 'F5HRSEAwSlK5swFoYgw58A', 
 const hashOf = (...topics: readonly HashedTopic[]): bigint =>
   groupHash(new Map(topics.map((topic) => [topic.name, topicHash(topic)])));
 
-test('the number that Kafka 4.3.1 wrote into the records of groups that read these topics', () => {
+test('matches the hashes that Kafka 4.3.1 wrote for the same topics', () => {
   assert.equal(BigInt.asUintN(64, hashOf(orders)), 0x930c76f6344d4ce0n);
   assert.equal(BigInt.asUintN(64, hashOf(payments, orders)), 0x8d912dd921f5d1a1n);
   assert.equal(groupHash(new Map()), 0n);
 });
 
-test('another number when partitions or racks are others, whatever the order of racks', () => {
+test('the hash changes with partitions and racks but not with the order of racks', () => {
   const inRacks = (...racks: readonly string[][]): bigint => topicHash({ ...orders, racks });
   const numbers = [[[]], [[], []], [['a'], []], [['a', 'b'], []], [['a'], ['b']]].map((racks) =>
     inRacks(...racks),

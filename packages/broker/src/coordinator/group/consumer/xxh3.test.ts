@@ -21,7 +21,7 @@ const HASHES: Readonly<Record<number, string>> = {
   5000: '912184915add6822',
 };
 
-test('the same as the reference implementation, for every way of hashing', () => {
+test('matches the reference implementation for every input size class', () => {
   for (const [length, hash] of Object.entries(HASHES)) {
     const input = Buffer.from(
       Array.from({ length: Number(length) }, (_, at) => (at * 7 + Number(length)) % 251),

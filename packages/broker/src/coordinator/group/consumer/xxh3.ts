@@ -40,7 +40,7 @@ function avalanche(value: bigint): bigint {
 
 export function xxh3(input: Buffer): bigint {
   const { length } = input;
-  assert(length >= 4, 'shorter inputs are not hashed here');
+  assert(length >= 4, 'xxh3 requires at least 4 bytes of input');
   if (length <= 8) return ofFew(input);
   if (length <= 16) {
     const low = input.readBigUInt64LE(0) ^ secret(24) ^ secret(32);

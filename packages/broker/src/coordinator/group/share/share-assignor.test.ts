@@ -17,7 +17,7 @@ const partitionsOf = (t: number, u: number): ReadonlyMap<string, number[]> =>
     ['u', Array.from({ length: u }, (_, at) => at)],
   ]);
 
-test('partitions have as many readers as members can give them, every member something to read, and nobody much more than another', () => {
+test('spreads members evenly over partitions and gives every member at least one', () => {
   fc.assert(
     fc.property(
       fc.integer({ min: 1, max: 12 }),
@@ -44,7 +44,7 @@ test('partitions have as many readers as members can give them, every member som
   );
 });
 
-test('members keep what they have when another comes, who shares it with one of them', () => {
+test('existing members keep their partitions when a new member joins and shares one', () => {
   const one = assignShares(members(2), partitionsOf(4, 0));
   const two = assignShares(members(3, one), partitionsOf(4, 0));
   const kept = [...one].flatMap(([memberId, before]) =>
@@ -54,7 +54,7 @@ test('members keep what they have when another comes, who shares it with one of 
   assert.equal(countPartitions(two.get('m2') ?? new Map()), 1);
 });
 
-test('who subscribes to other topics gets none of the rest', () => {
+test('assigns only partitions of subscribed topics', () => {
   const subscribers = members(2).map((member, at) => ({
     ...member,
     topicIds: new Set([at === 0 ? 't' : 'u']),

@@ -101,7 +101,7 @@ function refusalOfNew(state: GroupState, groupId: string, joins: boolean): Refus
   if (!joins) return refused('GROUP_ID_NOT_FOUND', `Share group ${groupId} not found.`);
   return state.groupCount < state.settings.maxGroupsPerPartition && state.room > 0
     ? undefined
-    : refused('GROUP_MAX_SIZE_REACHED', 'The coordinator has no room for another group.');
+    : refused('GROUP_MAX_SIZE_REACHED', `Cannot create group '${groupId}': the coordinator has reached ` + 'moldau.group.max.groups.per.partition or its memory limit.');
 }
 
 /** Whether the ID belongs to another group type. Call it only for IDs that are not share groups. */

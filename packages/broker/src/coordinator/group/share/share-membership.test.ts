@@ -32,7 +32,7 @@ function beat(group: ShareGroup, memberEpoch: number, topics: TopicCatalog): Joi
   return joined;
 }
 
-test('a member that says nothing new leaves the group as it is, until there are other topics', () => {
+test('an unchanged heartbeat returns the same group until the topic metadata changes', () => {
   const initialized = new Map([['id', { name: 'jobs', partitions: new Set([0, 1, 2]) }]]);
   const topics = catalogOf(3);
   const { group, member } = beat({ ...newShareGroup('g'), initialized }, 0, topics);

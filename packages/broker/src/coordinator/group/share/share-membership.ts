@@ -72,7 +72,7 @@ export function heartbeat(group: ShareGroup, request: ShareHeartbeat, world: Sha
     members: new Map(group.members).set(memberId, subscribing),
   };
   const isChanged = known === undefined || !sameTopics(known.subscribedTopics, subscribing.subscribedTopics);
-  const current = assigned(withEpoch(subscribed, isChanged, world), world);
+  const current = maybeReassign(withEpoch(subscribed, isChanged, world), world);
   const target = current.targets.get(memberId) ?? NONE;
   const { assignmentEpoch } = current;
   const isNew = subscribing.memberEpoch !== assignmentEpoch;
@@ -194,7 +194,7 @@ function isAllAssigned(group: ShareGroup, topics: TopicCatalog): boolean {
  * Computes a new assignment if the group epoch has advanced. Respects the assignment interval unless a
  * partition is unassigned.
  */
-function assigned(group: ShareGroup, { nowMs, topics, assignmentIntervalMs }: ShareWorld): ShareGroup {
+function maybeReassign(group: ShareGroup, { nowMs, topics, assignmentIntervalMs }: ShareWorld): ShareGroup {
   if (group.assignmentEpoch === group.groupEpoch) return group;
   const isTooSoon = group.assignedAtMs !== 0 && nowMs < group.assignedAtMs + assignmentIntervalMs;
   if (isTooSoon && isAllAssigned(group, topics)) return group;

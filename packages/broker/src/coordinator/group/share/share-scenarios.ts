@@ -11,7 +11,7 @@ export const SHARE_SCENARIO_SETTINGS = {
 };
 
 export const SHARE_SCENARIOS: Readonly<Record<string, (t: ShareTranscript) => Promise<void>>> = {
-  'silent members are taken out': silentMembers,
+  'members that miss their heartbeats are removed': silentMembers,
   'one member joins and leaves': async (t) => {
     await t.describe();
     await t.join('a');
@@ -44,18 +44,18 @@ export const SHARE_SCENARIOS: Readonly<Record<string, (t: ShareTranscript) => Pr
     await t.join('b', 'no-such-topic');
     await t.describe();
   },
-  'epochs that do not fit': async (t) => {
+  'heartbeats with the wrong member epoch are fenced': async (t) => {
     await t.beat('a', { memberEpoch: 1 });
     await t.join('a');
     await t.join('b');
     await t.beat('a', { memberEpoch: 9 });
     await t.beat('a');
-    await t.beat('a', { memberEpoch: 3 }, ' as if the last answer got lost');
+    await t.beat('a', { memberEpoch: 3 }, ' as if the last response was lost');
     await t.beat('a', { memberEpoch: 1 });
     await t.join('a');
     await t.describe();
   },
-  'offsets are for groups without members': async (t) => {
+  'offsets can be altered or deleted only while the group is empty': async (t) => {
     await t.join('a');
     await t.alterOffsets(6);
     await t.deleteOffsets();

@@ -33,7 +33,7 @@ function outcome(subtopologies: Subtopology[], topics: Readonly<Record<string, n
   return [...tasks, ...missing.map(({ name, partitions }) => `${name}(${partitions})`)].join(' ');
 }
 
-test('a subtopology has as many tasks as its largest topic, and so has what it keeps', () => {
+test('the task count and changelog partitions follow the largest source topic', () => {
   const reads = part('0', { sourceTopics: ['small', 'large'], stateChangelogTopics: [topic('counts')] });
   assert.equal(outcome([reads], { small: 2, large: 5 }), '0: 5 counts(5)');
   assert.equal(outcome([reads], { small: 2, large: 5, counts: 5 }), '0: 5');
@@ -44,7 +44,7 @@ test('a subtopology has as many tasks as its largest topic, and so has what it k
   assert.equal(outcome([reads], { small: 2 }), 'Source topics large are missing.');
 });
 
-test('a repartition topic is as large as what the subtopology in front of it reads, in whichever order they come', () => {
+test('repartition topics get the partition count of the upstream subtopology, in any declaration order', () => {
   const chain = [
     part('2', { repartitionSourceTopics: [topic('second')] }),
     part('1', { repartitionSourceTopics: [topic('first')], repartitionSinkTopics: ['second'] }),
@@ -58,7 +58,7 @@ test('a repartition topic is as large as what the subtopology in front of it rea
   assert.match(outcome(chain.slice(0, 1), {}), /^STREAMS_INVALID_TOPOLOGY: .*never used as a sink topic/);
 });
 
-test('topics that are joined have the same number of partitions; repartition topics adapt to the others', () => {
+test('co-partitioned topics must have equal partition counts, and repartition topics adapt', () => {
   const joining = (fixed: number): Subtopology[] => [
     part('0', { sourceTopics: ['wide'], repartitionSinkTopics: ['regrouped'] }),
     part('1', {
@@ -81,7 +81,7 @@ test('topics that are joined have the same number of partitions; repartition top
   );
 });
 
-test('a long chain in the wrong order is no work', () => {
+test('resolves a long chain in reverse order in linear time', () => {
   const length = 2000;
   let looks = 0;
   const chain = Array.from({ length }, (_, at) => ({
@@ -93,10 +93,10 @@ test('a long chain in the wrong order is no work', () => {
   }));
   const first = part('first', { sourceTopics: ['orders'], repartitionSinkTopics: [`t${length}`] });
   assert.match(outcome([...chain, first], { orders: 3 }), /^0: 3 1: 3 .* t1\(3\)/);
-  assert.ok(looks < 10 * length, `${looks} looks at subtopologies`);
+  assert.ok(looks < 10 * length, `${looks} subtopology accesses`);
 });
 
-test('no group has more tasks than can be given out', () => {
+test('rejects a topology that exceeds the task limit', () => {
   const greedy = Array.from({ length: 21 }, (_, at) => part(String(at), { sourceTopics: ['wide'] }));
-  assert.match(outcome(greedy, { wide: 1000 }), /has 21000 tasks .* a group may have 20000/);
+  assert.match(outcome(greedy, { wide: 1000 }), /has 21000 tasks .* limit of 20000/);
 });

@@ -94,7 +94,7 @@ function configure(topology: Topology, topics: TopicCatalog): Configured {
     return unfit(
       status(
         'INCORRECTLY_PARTITIONED_TOPICS',
-        `The topology has ${tasks} tasks with topics of this size, and a group may have ${MAX_TASKS}.`,
+        `The topology has ${tasks} tasks at the current partition counts, which exceeds the limit of ` + `${MAX_TASKS} per group.`,
       ),
     );
   return {

@@ -5,7 +5,7 @@ import { endpointsOf } from './streams-endpoints.ts';
 import { newStreamsGroup, newStreamsMember } from './streams-group.ts';
 import { taskKey } from './tasks.ts';
 
-test('endpoints look at each subtopology once, and name a topic once however often it is read', () => {
+test('visits each subtopology once and lists each input topic once', () => {
   let looks = 0;
   const ids = Array.from({ length: 100 }, (_, index) => `${index}`);
   const subtopologies = ids.map((id) => ({

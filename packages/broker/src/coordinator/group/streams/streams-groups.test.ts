@@ -18,7 +18,7 @@ async function storyWith(settings: Partial<typeof STREAMS_SCENARIO_SETTINGS>): P
   return { world, story, last: () => story.read().split('\n').at(-1)?.trim() ?? '' };
 }
 
-test('the first members wait for others, whatever else is due meanwhile; then each has its part at once', async () => {
+test('delays the first assignment for the initial rebalance delay, even if a member expires meanwhile', async () => {
   const { story, last } = await storyWith({ initialRebalanceDelayMs: 3_000, sessionTimeoutMs: 2_000 });
   const waits = '5: Assignment delayed due to the configured initial rebalance delay.';
   await story.join('a');
@@ -30,7 +30,7 @@ test('the first members wait for others, whatever else is due meanwhile; then ea
   assert.equal(last(), `a: epoch 1; ${waits}`);
   await story.pass(1_000);
   await story.beat('a');
-  assert.equal(last(), `a: epoch 1; ${waits}`, 'a member has gone, and the others wait on');
+  assert.equal(last(), `a: epoch 1; ${waits}`, 'the delay continues after a member has expired');
   await story.pass(500);
   await story.beat('a');
   assert.match(last(), /^a: epoch \d+, active 0_\d( 0_\d)?$/);
@@ -38,7 +38,7 @@ test('the first members wait for others, whatever else is due meanwhile; then ea
   assert.match(last(), /^b: epoch \d+, active 0_\d( 0_\d)?$/);
 });
 
-test('targets are not decided on more often than they may be', async () => {
+test('computes a target assignment at most once per assignment interval', async () => {
   const { story, last } = await storyWith({ assignmentIntervalMs: 1_000 });
   await story.join('a');
   await story.join('b');
@@ -51,7 +51,7 @@ test('targets are not decided on more often than they may be', async () => {
   assert.equal(last(), 'b: epoch 3');
 });
 
-test('after a restart members go on with their tasks, and are missed when they do not come', async () => {
+test('after a restart, members keep their tasks and expire if they stop sending heartbeats', async () => {
   const { world, story, last } = await storyWith({});
   await story.join('a', 'counting');
   await story.join('b', 'counting');
@@ -68,7 +68,7 @@ test('after a restart members go on with their tasks, and are missed when they d
   assert.match(next.read(), /Empty/);
 });
 
-test('a group that everyone has left goes on as a classic one and comes back, with its offsets', async () => {
+test('an empty group converts to a classic group and back, and keeps its offsets', async () => {
   const { world, story, last } = await storyWith({});
   await story.join('a');
   await story.commit('a', 7);

@@ -218,7 +218,7 @@ function memberOf(
 function topologyOf({ topology }: StreamsGroup, { topology: brought }: StreamsHeartbeat): Topology | Refusal {
   if (brought === undefined)
     return (
-      topology ?? refused('UNKNOWN_SERVER_ERROR', 'The group has no topology, and the member brings none.')
+      topology ?? refused('UNKNOWN_SERVER_ERROR', 'The group has no topology and the request does not include one. Rejoin with a topology.')
     );
   if (topology === undefined) return brought;
   if (topology.epoch > brought.epoch || isSameTopology(topology, brought)) return topology;

@@ -22,7 +22,7 @@ function joinWith(topics: number): string | undefined {
   return problemOfStreamsHeartbeat(request)?.message;
 }
 
-test('a topology that names more topics than any program has is refused before anybody looks at them', () => {
+test('rejects a topology that exceeds the topic limit', () => {
   assert.equal(joinWith(9_999), undefined);
-  assert.equal(joinWith(10_000), 'The topology has 10001 subtopologies and topics, and there may be 10000.');
+  assert.equal(joinWith(10_000), 'The topology has 10001 subtopologies and topics, which exceeds the limit of 10000.');
 });

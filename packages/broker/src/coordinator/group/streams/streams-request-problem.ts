@@ -84,7 +84,7 @@ function problemOfNames(topology: Topology): Refusal | undefined {
   if (count > MAX_TOPICS)
     return refused(
       'STREAMS_INVALID_TOPOLOGY',
-      `The topology has ${count} subtopologies and topics, and there may be ${MAX_TOPICS}.`,
+      `The topology has ${count} subtopologies and topics, which exceeds the limit of ${MAX_TOPICS}.`,
     );
   const names = [...topicsOfTopology(topology)];
   const own = names.filter((name) => INTERNAL_TOPICS.has(name));

@@ -32,7 +32,7 @@ const node = (name: string, nodeType: number) => ({
 
 export const STREAMS_SCENARIOS: Readonly<Record<string, (t: StreamsTranscript) => Promise<void>>> = {
   ...MEMBER_SCENARIOS,
-  'the topics of a program are made first': async (t) => {
+  'internal topics are created before tasks are assigned': async (t) => {
     await t.join('a', 'regrouping');
     await t.describe();
     await t.pass(MAKING_MS);
@@ -40,21 +40,21 @@ export const STREAMS_SCENARIOS: Readonly<Record<string, (t: StreamsTranscript) =
     await t.beat('a');
     await t.describe();
   },
-  'topics that do not fit': async (t) => {
+  'a source topic is missing': async (t) => {
     await t.join('a', 'sourceless');
     await t.describe();
     await t.beat('a');
     await t.leave('a');
   },
-  'topics that are joined and do not fit': async (t) => {
+  'co-partitioned topics have different partition counts': async (t) => {
     await t.join('a', 'misfit');
     await t.describe();
   },
-  'a topology that makes no sense': async (t) => {
+  'a topology with a cycle is rejected': async (t) => {
     await t.join('a', 'endless');
     await t.describe();
   },
-  'another process follows the state, and takes over': async (t) => {
+  'a standby task becomes active when its owner leaves': async (t) => {
     await t.join('a', 'counting');
     await t.pass(MAKING_MS);
     await t.beat('a');
@@ -71,7 +71,7 @@ export const STREAMS_SCENARIOS: Readonly<Record<string, (t: StreamsTranscript) =
     await t.beat('b');
     await t.describe();
   },
-  'members of one process': async (t) => {
+  'members of the same process': async (t) => {
     await t.join('a', 'counting', { processId: 'p' });
     await t.pass(MAKING_MS);
     await t.beat('a');
@@ -82,7 +82,7 @@ export const STREAMS_SCENARIOS: Readonly<Record<string, (t: StreamsTranscript) =
     await t.beat('b');
     await t.describe();
   },
-  'requests that make no sense': async (t) => {
+  'invalid requests are rejected': async (t) => {
     await t.join('a', 'stateless', { activeTasks: null });
     await t.join('a', 'stateless', { rebalanceTimeoutMs: -1 });
     await t.join('a', 'stateless', { topology: null });
@@ -182,13 +182,13 @@ export const STREAMS_SCENARIOS: Readonly<Record<string, (t: StreamsTranscript) =
     await t.beat('a');
     await t.describeDetails();
   },
-  'another topology': async (t) => {
+  'topology updates are rejected': async (t) => {
     await t.join('a');
     await t.join('b', 'counting');
     await t.join('b', 'stateless', { topology: { epoch: 1, subtopologies: [] } });
     await t.describe();
   },
-  'the whole program is to end': async (t) => {
+  'a member requests an application shutdown': async (t) => {
     await t.join('a');
     await t.join('b');
     await t.beat('a', { shutdownApplication: true });
@@ -198,7 +198,7 @@ export const STREAMS_SCENARIOS: Readonly<Record<string, (t: StreamsTranscript) =
     await t.leave('b');
     await t.join('b');
   },
-  'whoever does not let go is taken out': async (t) => {
+  'a member that does not revoke its tasks in time is removed': async (t) => {
     await t.join('a');
     await t.join('b');
     await t.beat('a');
@@ -210,7 +210,7 @@ export const STREAMS_SCENARIOS: Readonly<Record<string, (t: StreamsTranscript) =
     await t.beat('a');
     await t.describe();
   },
-  'where members answer questions': async (t) => {
+  'members receive the endpoints for interactive queries': async (t) => {
     const userEndpoint = { host: 'here', port: 80 };
     await t.join('a', 'stateless', { userEndpoint });
     await t.beat('a');

@@ -44,7 +44,7 @@ const tasksOf = (targets: Iterable<TargetPartitions>, wanted: TaskRole): string[
 const allOf = (parts: Iterable<readonly [string, Subtopology]>): string[] =>
   [...parts].flatMap(([id, { tasks }]) => Array.from({ length: tasks }, (_, at) => `${id}_${at}`));
 
-test('every task is active once, followed as often as there are processes for it, and never twice in a process', () => {
+test('every task is active once, has as many standbys as the processes allow, and is never twice in one process', () => {
   fc.assert(
     fc.property(subtopologies, rounds, fc.integer({ min: 0, max: 2 }), (parts, all, replicas) => {
       let targets: ReadonlyMap<string, TargetPartitions> = new Map();
@@ -70,7 +70,7 @@ test('every task is active once, followed as often as there are processes for it
   );
 });
 
-test('where each member is a process, none has two tasks more than another; nobody who stays is given what another keeps', () => {
+test('with one member per process, counts differ by at most one and tasks move only to the new member', () => {
   fc.assert(
     fc.property(subtopologies, fc.integer({ min: 1, max: 6 }), (parts, size) => {
       const members = Array.from({ length: size + 1 }, (_, at) => ({
@@ -95,7 +95,7 @@ test('where each member is a process, none has two tasks more than another; nobo
   );
 });
 
-test('active tasks stay where they are while members do', () => {
+test('active tasks do not move while the membership is unchanged', () => {
   fc.assert(
     fc.property(subtopologies, rounds, fc.integer({ min: 0, max: 2 }), (parts, [round = []], replicas) => {
       const targets = assignTasks(membersOf(round, new Map()), parts, replicas);
@@ -109,7 +109,7 @@ test('active tasks stay where they are while members do', () => {
   );
 });
 
-test('an active task goes to whoever followed its state', () => {
+test('an active task goes to its previous standby', () => {
   const parts = new Map([['0', { tasks: 2, isStateful: true }]]);
   const member = (memberId: string, role: TaskRole, partitions: number[]): AssignableMember => ({
     memberId,

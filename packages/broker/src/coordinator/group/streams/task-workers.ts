@@ -58,7 +58,7 @@ export class Workers {
 
   of(memberId: string): Worker {
     const worker = this.#workers.get(memberId);
-    assert(worker !== undefined, 'only members are asked for');
+    assert(worker !== undefined, 'unknown streams group member');
     return worker;
   }
 

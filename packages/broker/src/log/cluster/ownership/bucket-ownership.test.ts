@@ -112,7 +112,7 @@ describe('bucket ownership', () => {
     });
   }
 
-  it('lets only one of two identical databases delete, also if they share a prepared token', async () => {
+  it('lets only one of two identical databases delete, even if they share a prepared token', async () => {
     const fixture = new Fixture();
     const { database } = fixture;
     await fixture.startAndKill();
@@ -137,7 +137,7 @@ describe('bucket ownership', () => {
     assert.deepEqual(await fixture.run(ownership.authorizeDeletion(candidates)), ['doomed', 'removed']);
   });
 
-  it('prunes old generations, and is not fooled by one that a paused copy recreates', async () => {
+  it('prunes old generations and ignores one that a paused copy recreates', async () => {
     const fixture = new Fixture();
     await fixture.start();
     const clone = fixture.database.copy('snapshot');

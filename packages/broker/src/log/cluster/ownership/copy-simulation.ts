@@ -272,7 +272,7 @@ class CopySimulation {
       logEnds: 0.05,
       vouch: 0.1,
     };
-    faults.setRates({ ...ownership, commit: 0.005, replace: 0.05, doom: 0.05, doomed: 0.05, removed: 0.1 });
+    faults.setRates({ ...ownership, commit: 0.005, replace: 0.05, markForDeletion: 0.05, listDeletable: 0.05, markRemoved: 0.1 });
     objects.faults.setRates({ put: 0.03, get: 0.01, list: 0.01, remove: 0.1 });
   }
 

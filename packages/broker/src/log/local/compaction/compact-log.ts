@@ -87,13 +87,13 @@ class LogCompaction {
       goOn: () => this.#goOn(),
       unreadable: ({ message }) =>
         context.logger?.warn(
-          {
+          { event: 'compaction.batch_unreadable',
             partition: log.folder,
             segment: this.#place?.segment.log.path,
             position: this.#place?.position,
             reason: message,
           },
-          'Compaction leaves a batch as it is: its records cannot be read',
+          'compaction skipped a batch with unreadable records',
         ),
     });
   }
@@ -145,7 +145,7 @@ class LogCompaction {
     // This segment will have a file once all currently durable batches are flushed.
     const newest = log.segments.find(log.durableEndOffset - 1);
     log.compaction.mayHaveGapsBelow(endOffset);
-    await log.aborted.agreed();
+    await log.aborted.ensureReconciled();
     await log.context.checkpointed(log.member);
     this.#goOn();
     return newest?.baseOffset ?? 0;

@@ -67,7 +67,7 @@ function expectCompacted(run: Run, result: CompactionResult, nowMs: number): voi
 }
 
 describe('compaction of random histories', () => {
-  it('leaves what the rules say, read in any way, after any restart', async () => {
+  it('retains exactly the expected records across reads and restarts', async () => {
     let passes = 0;
     for (let seed = 1; seed <= SEEDS; seed++) {
       const run = await begin(seed);
@@ -91,11 +91,11 @@ describe('compaction of random histories', () => {
         throw new Error(`seed ${seed}: ${(error as Error).message}`, { cause: error });
       }
     }
-    assert(passes > 1, 'some logs took several passes');
+    assert(passes > 1, 'some logs should need several passes');
   });
 });
 
-describe('a compaction that is cut short', () => {
+describe('interrupted compaction', () => {
   /**
    * Crashes at the `cutAt`-th disk operation of a compaction and checks the recovery. If the compaction
    * finishes first, returns its number of operations.
@@ -140,7 +140,7 @@ describe('a compaction that is cut short', () => {
     assert.deepEqual(
       names.filter((name) => /cleaned|swap|deleted/.test(name)),
       [],
-      'nothing is left lying about',
+      'no temporary files remain',
     );
 
     // A second compaction finishes the work.
@@ -153,7 +153,7 @@ describe('a compaction that is cut short', () => {
   }
 
   for (const way of ['powerCut', 'kill'] as const) {
-    it(`by ${way === 'kill' ? 'the end of the process' : 'a power cut'} at any call of the disk leaves the log whole`, async () => {
+    it(`leaves the log intact after ${way === 'kill' ? 'a process crash' : 'a power failure'} at any disk operation`, async () => {
       for (let seed = FIRST_SEED; seed < FIRST_SEED + CRASH_SEEDS; seed++) {
         const calls = (await cutShort(seed, Infinity, way)) as number;
         const random = new SeededRandom(seed);

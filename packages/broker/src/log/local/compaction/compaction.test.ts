@@ -42,7 +42,7 @@ function pause(world: LogWorld): Promise<void> {
 }
 
 describe('compaction', () => {
-  it('leaves the newest record of each key, at its offset, in fewer segments', async () => {
+  it('keeps the latest record of each key at its offset, in fewer segments', async () => {
     const { world, log, writer } = await compactedWorld();
     await fill(world, writer, 80, 4);
     const before = await segments(world);
@@ -61,10 +61,10 @@ describe('compaction', () => {
       (await world.names('topic-0')).filter((name) => name.includes('deleted')),
       [],
     );
-    assert.equal((await compact(world, log)).compacted, false, 'there is nothing more to do');
+    assert.equal((await compact(world, log)).compacted, false, 'nothing is left to compact');
   });
 
-  it('knows after a restart how far it has come, whether the last checkpoint says so or not', async () => {
+  it('restores its progress after a restart, or repeats work that was not checkpointed', async () => {
     for (const way of ['reopen', 'powerCut'] as const) {
       const { world, log, writer } = await compactedWorld();
       await fill(world, writer, 80, 4);
@@ -83,7 +83,7 @@ describe('compaction', () => {
     }
   });
 
-  it('finds what is durable and has not been written to a segment yet', async () => {
+  it('includes durable batches that have not been flushed', async () => {
     const { world, log, writer } = await compactedWorld(COMPACTED, 1, {});
     await fill(world, writer, 80, 4);
     assert.deepEqual(await segments(world), []);
@@ -95,7 +95,7 @@ describe('compaction', () => {
     );
   });
 
-  it('is recovered from a write-ahead log that points into segments which are gone', async () => {
+  it('recovers from a WAL that refers to segments replaced by compaction', async () => {
     const config = { ...COMPACTED, segmentBytes: 4 * KB };
     for (const way of ['kill', 'powerCut'] as const) {
       const { world, log, writer } = await compactedWorld(config, 1, {
@@ -105,7 +105,7 @@ describe('compaction', () => {
       // A second partition pins all WAL frames.
       (await world.open(1)).append([batchAt(0)]);
       for (let i = 0; i < 50; i++) await fill(world, writer, 2, 3);
-      assert(world.count('writeDurably /data/log/topic-0/') > 3, 'batches went straight to the segments');
+      assert(world.count('writeDurably /data/log/topic-0/') > 3, 'direct writes should have been used');
       const result = await compact(world, log);
       const expected = writer.compacted(result.cleanedTo, result.nowMs, RETENTION);
       await fill(world, writer, 3, 3);
@@ -116,7 +116,7 @@ describe('compaction', () => {
     }
   });
 
-  it('touches nothing at or above the last stable offset', async () => {
+  it('does not compact at or above the last stable offset', async () => {
     const { world, log, writer } = await compactedWorld();
     await fill(world, writer, 30, 2);
     writer.write({ records: [['t', '1']], producerId: 9, transactional: true });
@@ -129,7 +129,7 @@ describe('compaction', () => {
     assert((await compact(world, log)).cleanedTo > stable);
   });
 
-  it('leaves records that are younger than min.compaction.lag.ms', async () => {
+  it('does not compact records younger than min.compaction.lag.ms', async () => {
     const { world, log, writer } = await compactedWorld({ ...COMPACTED, minCompactionLagMs: 500 });
     await fill(world, writer, 40, 2);
     // Each timestamp is 1000 plus the offset.
@@ -138,7 +138,7 @@ describe('compaction', () => {
     assert.equal(result.cleanedTo, 21);
   });
 
-  it('takes several passes when the keys do not fit into the memory that is set', async () => {
+  it('makes several passes if the keys do not fit in the key map', async () => {
     const { world, log, writer } = await compactedWorld();
     world.cleaner = { ...world.cleaner, dedupeBufferBytes: 24 * 10 };
     await fill(world, writer, 120, 40);
@@ -150,7 +150,7 @@ describe('compaction', () => {
     );
   });
 
-  it('forgets an aborted transaction once its records and its marker are gone', async () => {
+  it('drops an aborted transaction\'s index entry and marker after its records', async () => {
     const config = { ...COMPACTED, deleteRetentionMs: 1000 };
     const { world, log, writer } = await compactedWorld(config);
     writer.write({ records: [['a', 'never']], producerId: 9, transactional: true });
@@ -166,16 +166,16 @@ describe('compaction', () => {
       await compact(world, log);
     };
     await next();
-    assert.deepEqual([await aborted(), await markers()], [1, 2], 'readers may be in the middle of it');
+    assert.deepEqual([await aborted(), await markers()], [1, 2], 'consumers may still be reading the transaction');
     await next();
     assert.deepEqual([await aborted(), await markers()], [0, 2]);
     await world.settle(1001);
     await next();
-    assert.deepEqual([await aborted(), await markers()], [0, 1], 'the commit has data still');
+    assert.deepEqual([await aborted(), await markers()], [0, 1], 'the commit marker still has data');
     assert.deepEqual(tableOf((await readContent(world, log)).committed), writer.table());
   });
 
-  it('may leave nothing: then the segment stays, empty, until it is put together with a neighbour', async () => {
+  it('keeps an emptied segment until it is merged with a neighbor', async () => {
     const { world, log, writer } = await compactedWorld({
       ...COMPACTED,
       deleteRetentionMs: 0,
@@ -204,8 +204,8 @@ async function content(world: LogWorld, folder: string): Promise<number[]> {
   return sizes;
 }
 
-describe('while a log is compacted', () => {
-  it('readers see all of it, wherever they are, however soon the old files go', async () => {
+describe('during compaction', () => {
+  it('consumers can read every offset, regardless of file.delete.delay.ms', async () => {
     for (const fileDeleteDelayMs of [0, 10]) {
       const { world, log, writer } = await compactedWorld({ ...COMPACTED, fileDeleteDelayMs });
       for (let round = 0; round < 3; round++) {
@@ -223,7 +223,7 @@ describe('while a log is compacted', () => {
               upToOffset: Infinity,
             });
             const bases = basesOf(slice);
-            assert(bases.length > 0 || offset >= log.endOffset, `nothing at ${offset} of ${log.endOffset}`);
+            assert(bases.length > 0 || offset >= log.endOffset, `no data at offset ${offset}, log end offset ${log.endOffset}`);
             assert(
               bases.every((base) => base >= offset),
               `${bases.join()} at ${offset}`,
@@ -246,7 +246,7 @@ describe('while a log is compacted', () => {
     }
   });
 
-  it('batches are appended, and become durable', async () => {
+  it('appends become durable', async () => {
     const { world, log, writer } = await compactedWorld();
     await fill(world, writer, 60, 5);
     const state = { running: true };
@@ -272,7 +272,7 @@ describe('while a log is compacted', () => {
     );
   });
 
-  it('it can be shortened, removed, or closed', async () => {
+  it('the log can be truncated, removed or closed', async () => {
     for (const [what, act] of [
       ['shortened', (log: PartitionLog) => log.deleteBefore(33)],
       ['removed', (log: PartitionLog, world: LogWorld) => world.store.remove(log.id)],
@@ -308,7 +308,7 @@ describe('while a log is compacted', () => {
     }
   });
 
-  it('a fetch within a gap gets the batch behind it, even when that is only in memory', async () => {
+  it('a fetch in an offset gap returns the next batch, even if it is only in memory', async () => {
     const { world, log, writer } = await compactedWorld(COMPACTED, 1, {
       flushBytes: 0,
       tailMaxBytes: 8 * KB,
@@ -329,7 +329,7 @@ describe('while a log is compacted', () => {
   });
 });
 
-describe('in the background', () => {
+describe('background compaction', () => {
   async function logs(
     configs: readonly LogConfig[],
   ): Promise<{ world: LogWorld; logs: PartitionLog[]; writers: KeyedWriter[] }> {
@@ -355,7 +355,7 @@ describe('in the background', () => {
     return (await readContent(world, log)).records.length < writer.left().length;
   }
 
-  it('logs are compacted when more than min.cleanable.dirty.ratio of them is dirty, or a record is older than max.compaction.lag.ms', async () => {
+  it('starts when min.cleanable.dirty.ratio or max.compaction.lag.ms is exceeded', async () => {
     const {
       world,
       logs: all,
@@ -378,7 +378,7 @@ describe('in the background', () => {
     assert.deepEqual(await compacted(), [true, false, true, false]);
   });
 
-  it('changed settings count from the next look on', async () => {
+  it('applies config changes at the next check', async () => {
     const {
       world,
       logs: [log],
@@ -396,7 +396,7 @@ describe('in the background', () => {
     assert.equal(await isCompacted(world, log!, writer!), true);
   });
 
-  it('leaves a batch as it is whose records are not what it says, and compacts the others', async () => {
+  it('keeps an inconsistent batch unchanged and compacts the others', async () => {
     const { world, log, writer } = await compactedWorld();
     await fill(world, writer, 20, 2);
     const offset = log.endOffset;
@@ -428,21 +428,21 @@ describe('in the background', () => {
     assert.equal(world.warnings.length, 1);
   });
 
-  it('a log that is damaged is told once and left alone; the others go on', async () => {
+  it('logs a corrupt partition once and continues with the others', async () => {
     const { world, logs: all, writers } = await logs([COMPACTED, COMPACTED]);
     for (const writer of writers) await fill(world, writer, 40, 2);
     await world.overwrite('topic-0/00000000000000000000.log', 150, Buffer.from('damaged'));
     await world.settle(5000);
     assert.equal(await isCompacted(world, all[1]!, writers[1]!), true);
     assert.equal(world.warnings.length, 1, world.warnings.join('\n'));
-    assert.match(world.warnings[0]!, /^Compaction failed; .*00000000000000000000.log is damaged at byte/);
+    assert.match(world.warnings[0]!, /^compaction failed, .*00000000000000000000.log is corrupt at byte/);
     assert.deepEqual(world.fatal, []);
     await fill(world, writers[0]!, 40, 2);
     await world.settle(5000);
     assert.equal(world.warnings.length, 1);
   });
 
-  it('with cleanup.policy=compact,delete old segments go, too', async () => {
+  it('also deletes old segments with cleanup.policy=compact,delete', async () => {
     const config = { ...COMPACTED, deletes: true, retentionMs: 300_000 };
     const {
       world,
@@ -473,8 +473,8 @@ describe('in the background', () => {
   });
 });
 
-describe('on a failing disk', () => {
-  it('a log stays as it is when there is no room, and is compacted later', async () => {
+describe('compaction on a failing disk', () => {
+  it('leaves the log unchanged if the disk is full, and succeeds later', async () => {
     const { world, log, writer } = await compactedWorld();
     await fill(world, writer, 60, 50);
     world.disk.faults.fail({ operation: 'write', path: '.log.cleaned', code: 'NO_SPACE' });
@@ -488,7 +488,7 @@ describe('on a failing disk', () => {
     assert.deepEqual(world.fatal, []);
   });
 
-  it('the engine stops when a swap fails half-way, and the next start finishes it', async () => {
+  it('fails the engine if a swap is interrupted, and finishes the swap at startup', async () => {
     for (let after = 0; after < 12; after++) {
       const { world, log, writer } = await compactedWorld();
       await fill(world, writer, 60, 5);

@@ -29,15 +29,15 @@ async function namesIn(disk: SimulatedDisk): Promise<string[]> {
   return names.sort();
 }
 
-describe('a start', () => {
-  it('removes what was written aside when there is no record', async () => {
+describe('finishSwaps', () => {
+  it('deletes temporary files if there is no swap file', async () => {
     const old = ['0.log', '0.index', '10.log', ...OTHERS];
     const disk = await folder([...old, '0.log.cleaned', '0.index.cleaned', '0.swap.tmp'], undefined);
     await finishSwaps(disk, '/p');
     assert.deepEqual(await namesIn(disk), old.sort());
   });
 
-  it('finishes a swap, however much of it had been done', async () => {
+  it('finishes a swap that was interrupted at any step', async () => {
     const left = ['0.log', '0.txnindex', ...OTHERS].sort();
     for (const names of [
       ['0.log', '0.txnindex', '10.log', '20.log', '20.timeindex', '0.log.cleaned', '0.txnindex.cleaned'],
@@ -55,7 +55,7 @@ describe('a start', () => {
     }
   });
 
-  it('takes the index of aborted transactions away when the new segment has none', async () => {
+  it('deletes the transaction index if the new segment has none', async () => {
     const disk = await folder(
       ['0.log', '0.txnindex', '0.log.cleaned'],
       encodeSwapRecord({ ...RECORD, files: ['.log'] }),
@@ -64,7 +64,7 @@ describe('a start', () => {
     assert.deepEqual(await namesIn(disk), ['0.log']);
   });
 
-  it('changes nothing when the record is damaged, or the new segment is not what it says', async () => {
+  it('changes nothing if the swap file is corrupt or does not match the new segment', async () => {
     const names = ['0.log', '10.log', '20.log'];
     for (const record of [
       Buffer.from('{"base"'),

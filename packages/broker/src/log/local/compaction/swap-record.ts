@@ -100,7 +100,7 @@ async function checkNewSegment(
   if (size === record.bytes) return;
   throw new LogError(
     'CORRUPT',
-    `${path} should have the ${record.bytes} bytes that compaction wrote for offsets ${record.base} to ${record.end - 1}, and ${size < 0 ? 'is missing' : `has ${size}`}. Nothing was changed; restore the partition's folder from a backup.`,
+    `${path} ${size < 0 ? 'is missing' : `has ${size} bytes`}, but compaction wrote ${record.bytes} ` + `bytes for offsets ${record.base} to ${record.end - 1}. Nothing was changed. Restore the ` + 'partition directory from a backup.',
   );
 }
 
@@ -121,7 +121,7 @@ async function readSwapRecord(disk: Disk, folder: string, base: number): Promise
   }
   throw new LogError(
     'CORRUPT',
-    `${path} is damaged: it says which segments compaction was replacing when the broker ended. Nothing was changed; restore the partition's folder from a backup.`,
+    `${path} is corrupt, so an interrupted compaction cannot be finished. Nothing was changed. ` + 'Restore the partition directory from a backup.',
   );
 }
 

@@ -30,7 +30,7 @@ function find(
 const settle = (world: LogWorld, log: PartitionLog): Promise<void> =>
   world.run((log as LocalPartitionLog).state.context.checkpointed(log as LocalPartitionLog));
 
-test("the file is Kafka's: 34 bytes for each abort marker", () => {
+test('encodes entries in Kafka\'s 34-byte format', () => {
   const entry = { producerId: 4000, firstOffset: 5, lastOffset: 300, lastStableOffset: 299 };
   assert.equal(
     Buffer.from(encodeAborted([entry])).toString('hex'),
@@ -38,7 +38,7 @@ test("the file is Kafka's: 34 bytes for each abort marker", () => {
   );
 });
 
-test('what a reader has to know is found in files and in memory, near the end without a file', async () => {
+test('finds entries in files and in memory, and needs no file near the end of the log', async () => {
   const world = await LogWorld.start();
   const log = await world.open(0, { ...TEST_CONFIG, segmentBytes: 250 * KB });
   const all: AbortedTransaction[] = [];
@@ -67,7 +67,7 @@ test('what a reader has to know is found in files and in memory, near the end wi
   assert.deepEqual(await find(world, again, 0, end), all);
 });
 
-test('a transaction that began long before the end of what is read, and one that began behind it', async () => {
+test('finds transactions by overlap with the range, regardless of marker position', async () => {
   const world = await LogWorld.start();
   const log = await world.open();
   for (let i = 0; i < 10; i++) log.append([batchAt(log.endOffset)]);
@@ -76,13 +76,13 @@ test('a transaction that began long before the end of what is read, and one that
   await world.settle();
   const producers = async (from: number, upTo: number): Promise<number[]> =>
     (await find(world, log, from, upTo)).map(({ producerId }) => producerId);
-  assert.deepEqual(await producers(0, 3), [1], 'it ends behind one that began later');
+  assert.deepEqual(await producers(0, 3), [1], 'its marker follows that of a later transaction');
   assert.deepEqual(await producers(0, 1), []);
   assert.deepEqual(await producers(7, 8), [2, 1]);
   assert.deepEqual(await producers(9, 10), [1]);
 });
 
-test('an index goes with its segment', async () => {
+test('deletes an index together with its segment', async () => {
   const world = await LogWorld.start();
   const config = { ...TEST_CONFIG, segmentBytes: 20 * KB };
   const log = await world.open(0, config);
@@ -103,7 +103,7 @@ test('an index goes with its segment', async () => {
   );
 });
 
-test('entries of a failed commit are gone', async () => {
+test('drops the entries of a failed commit', async () => {
   const world = await LogWorld.start({ diskFullProbeMs: 50, diskFullReserveBytes: 1 });
   const log = await world.open();
   const kept = abort(log, 1);
@@ -118,7 +118,7 @@ test('entries of a failed commit are gone', async () => {
   assert.deepEqual(await find(world, log, 0, log.endOffset), [kept, next]);
 });
 
-test('bytes of any kind are an entry that can be right, or none', () => {
+test('decodes arbitrary bytes to a valid entry or to undefined', () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 40 }), fc.nat(), (bytes, from) => {
       const entry = decodeAborted(bytes, 0, from);
@@ -133,8 +133,8 @@ test('bytes of any kind are an entry that can be right, or none', () => {
   const entry = { producerId: 1, firstOffset: 2, lastOffset: 3, lastStableOffset: 4 };
   const bytes = encodeAborted([entry]);
   assert.deepEqual(decodeAborted(bytes, 0, 3), entry);
-  assert.equal(decodeAborted(bytes, 0, 4), undefined, 'not in order');
-  assert.equal(decodeAborted(bytes.subarray(0, 33), 0, 0), undefined, 'cut short');
+  assert.equal(decodeAborted(bytes, 0, 4), undefined, 'out of order');
+  assert.equal(decodeAborted(bytes.subarray(0, 33), 0, 0), undefined, 'truncated');
   for (const at of [1, 2, 10, 18, 26])
-    assert.equal(decodeAborted(bytes.with(at, 0xff), 0, 0), undefined, `damaged at byte ${at}`);
+    assert.equal(decodeAborted(bytes.with(at, 0xff), 0, 0), undefined, `corrupt at byte ${at}`);
 });

@@ -86,7 +86,7 @@ export class AbortedTransactions {
   }
 
   /** Reconciles the files with the replay. Call this before compaction replaces any of them. */
-  agreed(): Promise<void> {
+  ensureReconciled(): Promise<void> {
     return this.#agreed ? Promise.resolve() : this.#io.run(() => this.#agree());
   }
 
@@ -163,7 +163,7 @@ export class AbortedTransactions {
       await this.#searchFiles(search, endOffset);
     } catch (error) {
       if (error instanceof LogError) throw error;
-      const message = `Cannot read which transactions of ${this.#segments.folder} were aborted: ${(error as Error).message}`;
+      const message = `Cannot read the aborted transactions of ${this.#segments.folder}: ${(error as Error).message}`;
       throw new LogError('IO', message, { cause: error });
     }
     return search.complete ? search.found : [...search.found, ...recent];
@@ -195,7 +195,7 @@ export class AbortedTransactions {
     await this.#io.run(() => this.#rebuild(segment, Infinity));
     search.found.length = before;
     if (segment.deleted || (await walk()).sound) return;
-    throw new LogError('CORRUPT', `${segment.aborted.path} is damaged, and is so after it was made again.`);
+    throw new LogError('CORRUPT', `${segment.aborted.path} is still corrupt after being rebuilt.`);
   }
 
   /**
@@ -251,8 +251,8 @@ export class AbortedTransactions {
     const unstored = this.#recent[this.#stored]?.lastOffset ?? Infinity;
     const entries = await scanAborted(this.#segments, segment, Math.min(endOffset, unstored));
     this.#logger?.warn(
-      { file: segment.aborted.path },
-      'An index of aborted transactions was missing or damaged; it was made again from the log.',
+      { event: 'storage.transaction_index_rebuilt', file: segment.aborted.path },
+      'rebuilt a missing or corrupt transaction index',
     );
     await writeAborted(segment, 0, entries);
     if (this.#newest?.segment === segment.baseOffset)

@@ -45,11 +45,11 @@ async function assertOthersServe(world: LogWorld): Promise<void> {
   assert.deepEqual(world.fatal, []);
 }
 
-describe('a partition is out of service, and all others are served,', () => {
+describe('takes only the affected partition offline', () => {
   for (const [what, harm] of [
-    ['when its folder is gone', (world) => world.run(world.disk.removeTree(`${FOLDER}/topic-0`))],
-    ['when its newest segment is gone', (world) => remove(world, SEGMENT)],
-    ['when its newest segment is cut short', (world) => truncate(world, SEGMENT, 1000)],
+    ['when its directory is missing', (world) => world.run(world.disk.removeTree(`${FOLDER}/topic-0`))],
+    ['when its active segment is missing', (world) => remove(world, SEGMENT)],
+    ['when its active segment is truncated', (world) => truncate(world, SEGMENT, 1000)],
   ] as [string, (world: LogWorld) => Promise<void>][]) {
     it(what, async () => {
       const world = await killed();
@@ -57,7 +57,7 @@ describe('a partition is out of service, and all others are served,', () => {
       await world.openStore();
       for (let start = 0; start < 3; start++) {
         const log = await world.open();
-        assert.match(log.damage!.message, /^The partition topic-0 is out of service: .*topic-0/);
+        assert.match(log.damage!.message, /^Partition topic-0 is offline: .*topic-0/);
         assert.throws(() => log.append([batchAt(log.endOffset)]), { code: 'DAMAGED' });
         assert.throws(() => log.read(0, { maxBytes: KB, atLeastOneBatch: true, upToOffset: Infinity }), {
           code: 'DAMAGED',
@@ -71,18 +71,18 @@ describe('a partition is out of service, and all others are served,', () => {
     });
   }
 
-  it('found soon after a start that had nothing to recover', async () => {
+  it('when the background check after a clean startup finds a truncated segment', async () => {
     const world = await restarted();
     await truncate(world, SEGMENT, 1000);
     const log = await world.open();
     assert.equal(log.damage, undefined);
     await world.settle(2000);
-    assert.match(log.damage!.message, /has 1000 bytes where 4000 had been acknowledged/);
+    assert.match(log.damage!.message, /has 1000 bytes, but 4000 were acknowledged/);
     assert.equal(world.errors.length, 1);
     await assertOthersServe(world);
   });
 
-  it('when what went straight to its segment is gone', async () => {
+  it('when directly written data is corrupt', async () => {
     const world = await LogWorld.start({ directMinBytes: KB });
     const log = await world.open();
     appendMany(log, 1);
@@ -98,12 +98,12 @@ describe('a partition is out of service, and all others are served,', () => {
     await world.openStore();
     assert.match(
       (await world.open()).damage!.message,
-      /the batch of offsets 30 to 30 in .* is not what was written/,
+      /the batch with offsets 30 to 30 in .* is corrupt/,
     );
     await assertOthersServe(world);
   });
 
-  it('when its files go while it is written', async () => {
+  it('when its files are deleted during writes', async () => {
     const world = await restarted();
     const log = await world.open();
     await remove(world, SEGMENT);
@@ -117,12 +117,12 @@ describe('a partition is out of service, and all others are served,', () => {
   });
 });
 
-describe('a read that meets damage in an older segment takes its partition out of service, beyond a restart:', () => {
+describe('a read that finds corruption in an older segment takes the partition offline across restarts', () => {
   const SECOND = 'topic-0/00000000000000000005.log';
   for (const [what, harm, message] of [
-    ['the first is gone', (world) => remove(world, SEGMENT), /from 0 to 4: a file is missing/],
-    ['another is gone', (world) => remove(world, SECOND), /from 5 to 9: a file is missing/],
-    ['a byte is wrong', (world) => world.overwrite(SECOND, 300, Buffer.from([0xee])), /damaged at byte 200/],
+    ['when the first segment is missing', (world) => remove(world, SEGMENT), /from 0 to 4: a file is missing/],
+    ['when a later segment is missing', (world) => remove(world, SECOND), /from 5 to 9: a file is missing/],
+    ['when a byte is corrupt', (world) => world.overwrite(SECOND, 300, Buffer.from([0xee])), /corrupt at byte 200/],
   ] as [string, (world: LogWorld) => Promise<void>, RegExp][]) {
     it(what, async () => {
       const world = await LogWorld.start({ tailMaxBytes: 0, flushBytes: 0 });
@@ -146,7 +146,7 @@ describe('a read that meets damage in an older segment takes its partition out o
   }
 });
 
-it('what was in a segment and not synced when its partition went out of service survives a power cut', async () => {
+it('flushed but unsynced data of an offline partition survives a power failure', async () => {
   const world = await LogWorld.start({ tailMaxBytes: 0, flushBytes: 0 });
   appendMany(await world.open(0, { ...TEST_CONFIG, segmentBytes: 1000 }), 18);
   await world.settle(50);

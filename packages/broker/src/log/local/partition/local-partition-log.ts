@@ -190,7 +190,7 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactedLog 
     const { folder, startOffset, durableEndOffset } = this.state;
     if (offset <= startOffset) return;
     if (offset > durableEndOffset)
-      throw new RangeError(`cannot delete ${folder} before ${offset}: it ends at ${durableEndOffset}`);
+      throw new RangeError(`Cannot delete records of ${folder} before offset ${offset}: the log end offset is ${durableEndOffset}.`);
     await this.#moveStart(offset);
     // The store has already been notified of a failure. The next retention check retries the deletion.
     this.#dropBelowStart().catch(() => {});

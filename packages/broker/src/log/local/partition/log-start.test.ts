@@ -17,7 +17,7 @@ async function fates(promises: readonly Promise<void>[]): Promise<string[]> {
   return Promise.all(promises.map(fate));
 }
 
-test('moves are answered as far as they are durable; the next commit has the furthest of them', async () => {
+test('resolves each move once it is durable, and commits the highest pending offset', async () => {
   const start = new LogStart(5);
   const moves = [start.move(20), start.move(10)];
   assert.deepEqual([start.offset, start.pending], [5, 20]);
@@ -31,12 +31,12 @@ test('moves are answered as far as they are durable; the next commit has the fur
   assert.deepEqual([start.offset, start.pending], [20, undefined]);
 });
 
-test('what is discarded leaves the start where it was', async () => {
+test('a discarded move leaves the start offset unchanged', async () => {
   const start = new LogStart(5);
   const move = start.move(20);
   start.discarded(new LogError('NO_SPACE', 'no'));
   assert.deepEqual(await fates([move]), ['refused']);
   assert.deepEqual([start.offset, start.pending], [5, undefined]);
   start.durable(3);
-  assert.equal(start.offset, 5, 'it never goes back');
+  assert.equal(start.offset, 5, 'the offset never decreases');
 });

@@ -124,7 +124,7 @@ export class LogState {
     const active = this.segments.active!;
     let bytes = 0;
     for (const batch of batches) {
-      assert.equal(batch.baseOffset, this.endOffset, `offsets of ${this.folder} must follow one another`);
+      assert.equal(batch.baseOffset, this.endOffset, `the offsets of ${this.folder} must be contiguous`);
       this.epochs.assign(batch.leaderEpoch, batch.baseOffset);
       active.planned.advance(batch, batch.bytes.length, this.config.indexIntervalBytes);
       this.tail.push(batch);
@@ -190,7 +190,7 @@ export class LogState {
   takeOut(cause: Error): LogError {
     if (this.damage !== undefined) return this.damage;
     const damage = this.#outOfService(cause);
-    this.context.logger?.error?.({ partition: this.folder, err: cause }, damage.message);
+    this.context.logger?.error?.({ event: 'storage.partition_offline', partition: this.folder, err: cause }, 'partition is offline');
     return damage;
   }
 
@@ -198,7 +198,7 @@ export class LogState {
     this.closed = true;
     this.damage = new LogError(
       'DAMAGED',
-      `The partition ${partitionFolderName(this.id)} is out of service: ${cause.message}`,
+      `Partition ${partitionFolderName(this.id)} is offline: ${cause.message}`,
       { cause },
     );
     return this.damage;

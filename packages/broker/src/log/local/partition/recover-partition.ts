@@ -71,8 +71,7 @@ export async function recoverSegment(
   ) {
     throw new LogError(
       'CORRUPT',
-      `${segment?.log.path ?? state.folder} goes on at byte ${segment?.written.size ?? 0} with offset ${log.endOffset}, but frame ${sequence} ` +
-        `of the write-ahead log says: segment ${section.segmentBase}, byte ${section.position}, offset ${section.batches[0]!.baseOffset}.`,
+      `${segment?.log.path ?? state.folder} ends at byte ${segment?.written.size ?? 0} and offset ${log.endOffset}, but WAL frame ${sequence} ` + `expects segment ${section.segmentBase}, byte ${section.position}, offset ${section.batches[0]!.baseOffset}.`,
     );
   }
   await segment.prepareToWrite();

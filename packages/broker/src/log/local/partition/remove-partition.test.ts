@@ -5,7 +5,7 @@ import { LogWorld, TOPIC_ID, appendMany } from '../log-fixture.ts';
 
 const REMOVED = { topic: 'topic', topicId: TOPIC_ID, partition: 0 };
 
-test('what is in flight becomes durable, what waits behind it is discarded', async () => {
+test('commits in-flight batches and discards later ones', async () => {
   const world = await LogWorld.start();
   const log = await world.open();
   appendMany(log, 2);
@@ -23,7 +23,7 @@ test('what is in flight becomes durable, what waits behind it is discarded', asy
   assert.deepEqual(events, ['durable 2', 'discarded 2 CLOSED']);
 });
 
-test('what no group has taken yet is discarded; so is a start that was to move', async () => {
+test('discards pending batches and a pending start offset change', async () => {
   const world = await LogWorld.start();
   const log = await world.open();
   const other = await world.open(1);
@@ -41,6 +41,6 @@ test('what no group has taken yet is discarded; so is a start that was to move',
   const events = world.witnesses[0]!.take().filter((event) => /durable|discarded/.test(event));
   assert.deepEqual(events, ['discarded 1 CLOSED']);
   await world.settle();
-  assert.equal(other.durableEndOffset, 1, 'others go on');
+  assert.equal(other.durableEndOffset, 1, 'other partitions are unaffected');
   assert.deepEqual(world.fatal, []);
 });

@@ -23,8 +23,8 @@ async function startAgain(snapshotLost: boolean) {
   return { world, log };
 }
 
-describe('a start where the log has many small segments', () => {
-  it('opens and reads each once when the snapshot is lost, and none of their indexes', async () => {
+describe('opening a log with many small segments', () => {
+  it('reads each segment once and no indexes if the snapshot is lost', async () => {
     const { world } = await startAgain(true);
     const events = world.witnesses[0]!.take().filter((event) => event.startsWith('replay'));
     assert.deepEqual(
@@ -36,7 +36,7 @@ describe('a start where the log has many small segments', () => {
     assert.equal(world.calls.filter((call) => call.endsWith('index')).length, 0);
   });
 
-  it('asks for the sizes of several at a time when the oldest offset is read', async () => {
+  it('gets file sizes concurrently when the oldest offset is read', async () => {
     const { world, log } = await startAgain(false);
     const fileSize = world.disk.fileSize.bind(world.disk);
     let asked = 0;
@@ -51,6 +51,6 @@ describe('a start where the log has many small segments', () => {
     const limits = { maxBytes: 1, atLeastOneBatch: true, upToOffset: Infinity };
     assert.deepEqual(basesOf(await world.run(Promise.resolve(log.read(0, limits)))), [0]);
     assert.equal(world.count('fileSize '), SEGMENTS - 1);
-    assert(atOnce >= 8 && atOnce <= 32, `${atOnce} at once`);
+    assert(atOnce >= 8 && atOnce <= 32, `concurrency was ${atOnce}`);
   });
 });

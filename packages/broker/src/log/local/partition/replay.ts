@@ -37,7 +37,7 @@ async function restore(log: LogState, observer: LogObserver): Promise<number> {
     }
   }
   if (!observer.restore(undefined, log.startOffset)) {
-    throw new LogError('FAILED', `${log.folder}: the state above the log cannot begin from nothing`);
+    throw new LogError('FAILED', `${log.folder}: cannot initialize an empty producer state`);
   }
   return log.startOffset;
 }

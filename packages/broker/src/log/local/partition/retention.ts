@@ -98,8 +98,7 @@ export function destroyLater({ context, config }: LogState, segments: readonly S
       // The next directory scan deletes any leftovers.
       segment.destroy().catch((error: unknown) => {
         context.logger?.warn(
-          { file: segment.log.path },
-          `A deleted segment could not be removed: ${(error as Error).message}`,
+          { event: 'storage.segment_delete_failed', file: segment.log.path, err: error }, 'failed to delete segment files',
         );
       });
     }

@@ -17,8 +17,8 @@ async function segmentNames(world: LogWorld): Promise<string[]> {
     .map((name) => String(Number(name.slice(0, 20))));
 }
 
-describe('a new segment begins', () => {
-  it('when the batch does not fit into segment.bytes', async () => {
+describe('rolls a new segment', () => {
+  it('when the batch does not fit in segment.bytes', async () => {
     const world = await LogWorld.start(FILES_ONLY);
     const log = await world.open(0, { ...TEST_CONFIG, segmentBytes: 1000 });
     appendMany(log, 12);
@@ -26,7 +26,7 @@ describe('a new segment begins', () => {
     assert.deepEqual(await segmentNames(world), ['0', '5', '10']);
   });
 
-  it('when its timestamp is segment.ms after the first one', async () => {
+  it('when a timestamp is more than segment.ms after the first', async () => {
     const world = await LogWorld.start(FILES_ONLY);
     const log = await world.open(0, { ...TEST_CONFIG, segmentMs: 100 });
     for (const timestamp of [5000, 5100, 5050, 5101, 5102])
@@ -43,7 +43,7 @@ describe('a new segment begins', () => {
     assert.deepEqual(await segmentNames(world), ['0', '4']);
   });
 
-  it('when the offset is too far from the base for 32 bits', async () => {
+  it('when the relative offset would overflow', async () => {
     const world = await LogWorld.start(FILES_ONLY);
     const log = await world.open();
     log.append([batchAt(0, { records: 2 ** 31 - 1, timestamp: 5 })]);
@@ -53,7 +53,7 @@ describe('a new segment begins', () => {
     assert.deepEqual(await segmentNames(world), ['0', String(2 ** 31)]);
   });
 
-  it('not for every batch, whatever timestamps and settings say, once there are many', async () => {
+  it('only after a minimum size once the log has many segments', async () => {
     const world = await LogWorld.start();
     const log = (await world.open(0, { ...TEST_CONFIG, segmentMs: 1 })) as LocalPartitionLog;
     for (let i = 0; i < 5000; i++) log.append([batchAt(i, { size: KB, timestamp: i * 10 })]);
@@ -62,7 +62,7 @@ describe('a new segment begins', () => {
 });
 
 describe('reads', () => {
-  it('give whole batches within the limits, the first one whatever its size, from memory and from files alike', async () => {
+  it('respect the size and offset limits, from memory and from files', async () => {
     for (const settings of [{}, FILES_ONLY]) {
       const world = await LogWorld.start(settings);
       const log = await world.open();
@@ -78,12 +78,12 @@ describe('reads', () => {
       assert.deepEqual(await read(first + 1, 599, false, Infinity), [first, first + 2]);
       assert.deepEqual(await read(first, 1, true, Infinity), [first]);
       assert.deepEqual(await read(first, 1, false, Infinity), []);
-      assert.deepEqual(await read(first, 10_000, false, first + 3), [first, first + 2], 'by base offset');
+      assert.deepEqual(await read(first, 10_000, false, first + 3), [first, first + 2], 'the limit applies to the base offset');
       assert.deepEqual(await read(log.endOffset, 10_000, true, Infinity), []);
     }
   });
 
-  it('find any offset, in any order, with any layout', async () => {
+  it('find any offset, in any order, for any segment layout', async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.record({
@@ -136,7 +136,7 @@ describe('reads', () => {
     );
   });
 
-  it('find the first batch of a time, and the largest', async () => {
+  it('find batches by timestamp and by max timestamp', async () => {
     for (const settings of [{}, FILES_ONLY]) {
       const world = await LogWorld.start(settings);
       const log = await world.open(0, { ...TEST_CONFIG, segmentBytes: 2000, indexIntervalBytes: 300 });
@@ -156,7 +156,7 @@ describe('reads', () => {
     }
   });
 
-  it('go on in a segment that retention takes away', async () => {
+  it('survive the concurrent deletion of their segment', async () => {
     const world = await LogWorld.start({ ...FILES_ONLY, readAheadBytes: 100 });
     const log = await world.open(0, { ...TEST_CONFIG, segmentBytes: 1000, fileDeleteDelayMs: 1000 });
     appendMany(log, 20);
@@ -190,7 +190,7 @@ describe('retention', () => {
     return { world, log };
   }
 
-  it('by size drops whole segments while what is left is not below the limit', async () => {
+  it('by size deletes segments while the rest is at least retention.bytes', async () => {
     const { world, log } = await fourSegments({ retentionBytes: 2100 });
     assert.equal(await world.run(log.applyRetention(0)), 1);
     assert.deepEqual([log.startOffset, log.sizeInBytes], [5, 3000]);
@@ -207,12 +207,12 @@ describe('retention', () => {
     );
   });
 
-  it('by time drops what is older, the active segment too, and goes on at the same offset', async () => {
+  it('by time can delete the active segment, and keeps the end offset', async () => {
     const { world, log } = await fourSegments({ retentionMs: 100 });
     assert.equal(
       await world.run(log.applyRetention(1000 + 9 + 101)),
       2,
-      'the largest timestamp of a segment counts',
+      'the largest timestamp of a segment decides',
     );
     assert.equal(log.startOffset, 10);
     assert.equal(await world.run(log.applyRetention(10_000)), 2);
@@ -226,12 +226,12 @@ describe('retention', () => {
     assert.deepEqual(await readAll(world, again), [20, 21]);
   });
 
-  it('keeps a segment whose largest timestamp lies in the future', async () => {
+  it('keeps a segment with a future timestamp', async () => {
     const { world, log } = await fourSegments({ retentionMs: 100 });
     assert.equal(await world.run(log.applyRetention(500)), 0);
   });
 
-  it('runs by itself, and not where the policy is only to compact', async () => {
+  it('runs periodically and skips compact-only logs', async () => {
     const world = await LogWorld.start({ ...FILES_ONLY, retentionCheckIntervalMs: 1000 });
     const config = { ...TEST_CONFIG, segmentBytes: 1000, retentionBytes: 1000 };
     const [deletes, compacts] = [
@@ -244,7 +244,7 @@ describe('retention', () => {
     assert.deepEqual([deletes.startOffset, compacts.startOffset], [15, 0]);
   });
 
-  it('deleteBefore moves the start durably before it says so', async () => {
+  it('deleteBefore resolves only after the start offset is durable', async () => {
     const { world, log } = await fourSegments({});
     await world.run(log.deleteBefore(7));
     assert.equal(world.witnesses[0]!.take()[0], 'start 7');
@@ -255,8 +255,8 @@ describe('retention', () => {
   });
 });
 
-describe('large groups', () => {
-  it('go straight to the segment and are written once', async () => {
+describe('large commits', () => {
+  it('are written once, directly to the segment', async () => {
     const world = await LogWorld.start({
       directMinBytes: 20 * KB,
       directMaxPartitions: 2,

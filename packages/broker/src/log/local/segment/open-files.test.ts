@@ -50,8 +50,8 @@ function counting(disk: Disk, seen: { open: number; most: number; syncs: number 
 
 const bytes = (number: number): Uint8Array => Buffer.from([number]);
 
-describe('open files', () => {
-  it('are never more than allowed, also when all have writes that were not synced', async () => {
+describe('FilePool', () => {
+  it('never exceeds the limit, even if all files are dirty', async () => {
     const { seen, files, run } = await world(100);
     await run(Promise.all(files.map((file, i) => file.write([bytes(i)], 0))));
     const target = new Uint8Array(1);
@@ -62,7 +62,7 @@ describe('open files', () => {
     assert.equal(seen.most, MAX);
   });
 
-  it('that made way for others are durable', async () => {
+  it('syncs evicted files', async () => {
     const { disk, files, pool, run } = await world(20);
     await run(disk.syncDirectory('/'));
     await run(Promise.all(files.map((file, i) => file.write([bytes(i + 1)], 0))));
@@ -73,14 +73,14 @@ describe('open files', () => {
     for (const file of files) assert.equal(await run(after.fileSize(file.path)), 1);
   });
 
-  it('that are written just as they make way still have to be synced', async () => {
+  it('keeps a file dirty if it is written during eviction', async () => {
     const { files, run } = await world(2, 1);
     await run(files[0]!.write([bytes(1)], 0));
     await run(Promise.all([files[1]!.write([bytes(1)], 0), files[0]!.write([bytes(2)], 1)]));
     assert.equal(files[0]!.dirty, true);
   });
 
-  it('whose sync failed on the way out say so when they are synced', async () => {
+  it('reports a sync error from eviction at the next sync', async () => {
     const { disk, files, run } = await world(20);
     await run(files[0]!.write([bytes(1)], 0));
     disk.faults.fail({ operation: 'sync', path: '/f0', code: 'IO' });
@@ -88,7 +88,7 @@ describe('open files', () => {
     await assert.rejects(run(files[0]!.sync()), { code: 'IO' });
   });
 
-  it('are given back when a file cannot be opened', async () => {
+  it('releases the slot if a file cannot be opened', async () => {
     const { files, pool, run } = await world(1);
     const missing = Array.from({ length: 3 * MAX }, (_, i) => new StoredFile(pool, `/missing${i}`));
     const outcomes = await run(Promise.allSettled(missing.map((file) => file.read(new Uint8Array(1), 0))));
@@ -96,7 +96,7 @@ describe('open files', () => {
     await run(files[0]!.write([bytes(1)], 0));
   });
 
-  it('are not searched for one that can make way, however many are open', async () => {
+  it('evicts without scanning all open files', async () => {
     const { files, run } = await world(400, 200);
     let looks = 0;
     for (const file of files) {
@@ -112,6 +112,6 @@ describe('open files', () => {
       });
     }
     for (const file of files) await run(file.write([bytes(1)], 0));
-    assert(looks <= 5 * files.length, `${looks} looks for ${files.length} files`);
+    assert(looks <= 5 * files.length, `${looks} checks for ${files.length} files`);
   });
 });

@@ -44,7 +44,7 @@ export async function readPiece(
     const bytes = taken?.bytes ?? Buffer.allocUnsafeSlow(end - walk.position);
     const got = await segment.log.read(bytes, walk.position);
     if (got < bytes.length)
-      throw damaged(segment.log, walk.position + got, 'the file is shorter than it was');
+      throw damaged(segment.log, walk.position + got, 'the file is truncated');
     const piece = walk.over(bytes, taken);
     if (piece !== undefined) return piece;
     taken?.release();
@@ -90,7 +90,7 @@ class PieceWalk {
       if (batchLastOffset(bytes, at) >= this.#offset) {
         if (this.#verify && !hasGoodCrc(bytes, at)) {
           if (starts.length > 0) break;
-          throw damaged(segment.log, first + at, 'the checksum of the batch is wrong');
+          throw damaged(segment.log, first + at, 'batch checksum mismatch');
         }
         starts.push(at);
         baseOffsets.push(batchBaseOffset(bytes, at));
@@ -128,10 +128,10 @@ class PieceWalk {
     const size = plausibleBatchSize(bytes, at, this.#baseOffset ?? segment.baseOffset);
     if (size === undefined || size > left || !segment.follows(this.#baseOffset, batchBaseOffset(bytes, at))) {
       if (afterGood) return undefined;
-      throw damaged(segment.log, first + at, 'there is no batch');
+      throw damaged(segment.log, first + at, 'invalid batch header');
     }
     if (this.#lastOffset !== undefined && batchLastOffset(bytes, at) !== this.#lastOffset) {
-      throw damaged(segment.log, first + at, 'the index names another batch');
+      throw damaged(segment.log, first + at, 'the batch does not match the index');
     }
     if (at + size > bytes.length) {
       this.neededBytes = size;

@@ -26,14 +26,14 @@ async function read(world: LogWorld, log: PartitionLog, offset: number): Promise
   await world.settle();
 }
 
-test('who reads more partitions in turn than are read ahead gets each piece from the disk about once', async () => {
+test('reading more partitions than read-ahead holds reads each chunk about once', async () => {
   const { world, logs } = await stored();
   for (const offset of range(0, BATCHES)) for (const log of logs) await read(world, log, offset);
   const reads = world.count('read ');
   assert.ok(reads <= 1.1 * logs.length * BATCHES, `${reads} reads`);
 });
 
-test('readers that have left do not keep others from being read ahead of', async () => {
+test('chunks prefetched for stopped consumers do not block read-ahead', async () => {
   const { world, logs } = await stored();
   for (const log of logs) await read(world, log, 0);
   const log = logs.at(-1)!;

@@ -64,7 +64,7 @@ export async function scanSegment(segment: ScannedSegment, options: ScanOptions)
     blockAt = position;
     const got = await file.read(block.subarray(0, Math.min(block.length, end - position)), position);
     blockEnd = position + got;
-    if (got < bytes) throw damaged(file, position, 'the file ends within a batch');
+    if (got < bytes) throw damaged(file, position, 'the file ends in the middle of a batch');
   };
   while (position < end) {
     if (position + RECORD_BATCH_OVERHEAD > blockEnd) await fill(RECORD_BATCH_OVERHEAD);
@@ -74,16 +74,16 @@ export async function scanSegment(segment: ScannedSegment, options: ScanOptions)
       position + size > end ||
       !segment.follows(baseOffset, batchBaseOffset(block, position - blockAt))
     ) {
-      throw damaged(file, position, 'there is no batch');
+      throw damaged(file, position, 'invalid batch header');
     }
     if (options.whole) {
       if (position + size > blockEnd) await fill(size);
       if (!hasGoodCrc(block, position - blockAt))
-        throw damaged(file, position, 'the checksum of the batch is wrong');
+        throw damaged(file, position, 'batch checksum mismatch');
     }
     const last = batchLastOffset(block, position - blockAt);
     if (lastOffset !== undefined && last !== lastOffset)
-      throw damaged(file, position, 'the index names another batch');
+      throw damaged(file, position, 'the batch does not match the index');
     lastOffset = undefined;
     baseOffset = last + 1;
     const goesOn = options.onBatch(block, position - blockAt, position, size);
@@ -93,5 +93,5 @@ export async function scanSegment(segment: ScannedSegment, options: ScanOptions)
 }
 
 export function damaged(file: StoredFile, position: number, what: string): LogError {
-  return new LogError('CORRUPT', `${file.path} is damaged at byte ${position}: ${what}.`);
+  return new LogError('CORRUPT', `${file.path} is corrupt at byte ${position}: ${what}.`);
 }

@@ -181,7 +181,7 @@ export class Segment {
     if (size >= this.written.size) return;
     throw new LogError(
       'CORRUPT',
-      `${this.log.path} has ${size} bytes where ${this.written.size} had been acknowledged and were written durably.`,
+      `${this.log.path} has ${size} bytes, but ${this.written.size} were acknowledged and written durably.`,
     );
   }
 

@@ -7,7 +7,7 @@ import { KB, LogWorld, appendMany, batchAt, basesOf, range, readAll } from '../l
 const ALL = { maxBytes: 1e9, atLeastOneBatch: true, upToOffset: Infinity };
 
 describe('group commit', () => {
-  it('tells nothing before the write has resolved, and shows nothing', async () => {
+  it('neither acknowledges nor serves a batch before its write completes', async () => {
     const world = await LogWorld.start();
     const log = await world.open();
     world.witnesses[0]!.take();
@@ -17,16 +17,16 @@ describe('group commit', () => {
     assert.deepEqual(world.witnesses[0]!.take(), []);
     await world.settle();
     assert.deepEqual(world.witnesses[0]!.take(), ['durable 3']);
-    assert.deepEqual(basesOf(await log.read(1, ALL)), [0], 'the batch that holds the offset, whole');
+    assert.deepEqual(basesOf(await log.read(1, ALL)), [0], 'returns the entire batch that contains the offset');
   });
 
-  it('is one durable write for all partitions and appends of a turn', async () => {
+  it('uses one durable write for all appends of an event loop tick', async () => {
     const world = await LogWorld.start();
     const logs = [];
     for (let i = 0; i < 1000; i++) logs.push(await world.open(i));
     logs[0]!.append([batchAt(0)]);
     await world.settle();
-    assert.deepEqual(await world.names(), ['wal'], 'empty partitions have nothing on the disk');
+    assert.deepEqual(await world.names(), ['wal'], 'partitions have no directory before their first flush');
     const before = world.count('writeDurably');
     for (const log of logs) appendMany(log, 2);
     await world.settle();
@@ -34,7 +34,7 @@ describe('group commit', () => {
     assert(logs.every((log) => log.durableEndOffset === log.endOffset));
   });
 
-  it('takes what comes during a write into the next one', async () => {
+  it('puts appends made during a write into the next commit', async () => {
     const world = await LogWorld.start();
     const log = await world.open();
     appendMany(log, 1);
@@ -62,7 +62,7 @@ describe('group commit', () => {
 });
 
 describe('a failed sync', () => {
-  it('fails everything that waits, of every partition, and stops the store', async () => {
+  it('fails the pending batches of every partition and stops the store', async () => {
     const world = await LogWorld.start();
     const [a, b] = [await world.open(0), await world.open(1)];
     appendMany(a, 2);
@@ -86,7 +86,7 @@ describe('a failed sync', () => {
 });
 
 describe('a full disk', () => {
-  it('fails the group, refuses quickly, and takes again once there is space', async () => {
+  it('fails the commit, rejects appends immediately, and resumes once there is space', async () => {
     const world = await LogWorld.start({ diskFullProbeMs: 100, diskFullReserveBytes: 512 * KB });
     const log = await world.open();
     world.disk.setCapacity(100 * KB);
@@ -109,8 +109,8 @@ describe('a full disk', () => {
   });
 });
 
-describe('back-pressure', () => {
-  it('says so when segments do not keep up, refuses beyond the limit, and lets go', async () => {
+describe('backpressure', () => {
+  it('starts when flushing lags, rejects appends beyond the limit, and ends after a flush', async () => {
     const world = await LogWorld.start({
       pressureBytes: 20 * KB,
       flushBytes: 10 * KB,

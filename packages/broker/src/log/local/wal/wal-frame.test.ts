@@ -21,8 +21,8 @@ function frameOf(write: (frame: FrameWriter) => void, epoch = 5): Buffer {
   return Buffer.concat(frame.finish().buffers);
 }
 
-describe('a frame', () => {
-  it('says what was put into it', () => {
+describe('WAL frame', () => {
+  it('round-trips all section kinds', () => {
     const p = partition(7);
     const bytes = frameOf((frame) => {
       frame.batches(p);
@@ -55,7 +55,7 @@ describe('a frame', () => {
     );
   });
 
-  it('defines a partition once in a file', () => {
+  it('defines a partition once per file', () => {
     const p = partition(3);
     const first = decodeFrameHeader(frameOf((frame) => frame.startOffset(p, 1)))!;
     const second = decodeFrameHeader(frameOf((frame) => frame.startOffset(p, 2)))!;
@@ -66,7 +66,7 @@ describe('a frame', () => {
     );
   });
 
-  it('carries any topic name and offset', () => {
+  it('round-trips any topic name and offset', () => {
     fc.assert(
       fc.property(
         fc.string({ unit: 'grapheme', minLength: 1, maxLength: 249 }),
@@ -76,13 +76,13 @@ describe('a frame', () => {
             frameOf((frame) => frame.startOffset(partition(1, topic), offset)),
           )!;
           assert.equal(header.definitions.get(1)!.topic, topic.toWellFormed());
-          assert.deepEqual(header.sections, [{ kind: 'start', number: 1, startOffset: offset }]);
+          assert.deepEqual(header.sections, [{ kind: 'start', walNumber: 1, startOffset: offset }]);
         },
       ),
     );
   });
 
-  it('with any byte of its header changed is none', () => {
+  it('is rejected if any header byte changes', () => {
     const bytes = frameOf((frame) => {
       frame.batches(partition(1));
       frame.batch(batchAt(0), false);
@@ -95,7 +95,7 @@ describe('a frame', () => {
     }
   });
 
-  it('is not found in noise, and noise does no harm', () => {
+  it('is not decoded from random bytes', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 300 }), (noise) => {
         assert.equal(decodeFrameHeader(noise), undefined);

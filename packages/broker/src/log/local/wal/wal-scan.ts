@@ -210,7 +210,7 @@ class WalScan {
     const body = new Uint8Array(header.bodyBytes);
     const got = await file.file.read(body, position + header.headerBytes);
     let at = 0;
-    let reason = got < body.length ? 'the file ends within the frame' : undefined;
+    let reason = got < body.length ? 'the file ends in the middle of the frame' : undefined;
     for (const section of header.sections) {
       if (reason !== undefined) break;
       if (section.kind === 'segment') {
@@ -236,14 +236,14 @@ class WalScan {
     const at = this.#breakage ?? {
       path: (brokenIn ?? witness.file).path,
       position: brokenIn === undefined ? 0 : brokenAt,
-      reason: 'there is no valid frame',
+      reason: 'invalid frame header',
     };
     const copy = await quarantine(this.#options.disk, this.#options.storeFolder, at.path);
     throw new LogError(
       'CORRUPT',
-      `The write-ahead log is damaged: frame ${this.expected} in ${at.path} at byte ${at.position}: ${at.reason}. ` +
-        `It had been acknowledged (frame ${witness.sequence} in ${witness.file.path} at byte ${witness.position} says so). ` +
-        `Nothing was changed; a copy is in ${copy}.`,
+      `The write-ahead log is corrupt: frame ${this.expected} in ${at.path} at byte ${at.position}: ${at.reason}. ` +
+        `It was acknowledged, according to frame ${witness.sequence} in ${witness.file.path} at byte ${witness.position}. ` +
+        `Nothing was changed. A copy is in ${copy}.`,
     );
   }
 
@@ -296,7 +296,7 @@ function badBatch(
   let at = from;
   for (const batch of batches) {
     if (!isBatchOf(body, at, batch)) {
-      return `the batch of offsets ${batch.baseOffset} to ${batch.lastOffset} at byte ${base + at} is not what was written`;
+      return `the batch with offsets ${batch.baseOffset} to ${batch.lastOffset} at byte ${base + at} is corrupt`;
     }
     at += batch.length;
   }

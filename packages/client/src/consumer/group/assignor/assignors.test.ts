@@ -72,7 +72,7 @@ function settle(topics: GroupTopics, members: readonly MemberSubscription[]): Gr
       return new PartitionSet(member.owned).minus(after).length > 0;
     });
     if (!gaveUp) return assignment;
-    assert.ok(round < 4, 'a rebalance settles in a few rounds');
+    assert.ok(round < 4, 'the assignment converges in a few rounds');
     joining = joining.map((member) => ({
       ...member,
       owned: assignment.get(member.memberId)!,
@@ -82,7 +82,7 @@ function settle(topics: GroupTopics, members: readonly MemberSubscription[]): Gr
 }
 
 for (const name of ['range', 'roundrobin', 'cooperative-sticky'] as const) {
-  test(`${name} gives each partition to at most one member that asked for it`, () => {
+  test(`${name} assigns each partition to at most one subscriber`, () => {
     fc.assert(
       fc.property(topicsArbitrary, membersArbitrary, (topics, members) => {
         const owners = checkAllowed(topics, members, assignorOf(name).assign(topics, members));
@@ -98,7 +98,7 @@ for (const name of ['range', 'roundrobin', 'cooperative-sticky'] as const) {
   });
 }
 
-test('cooperative-sticky settles with every partition owned, and no move of one partition could make it more even', () => {
+test('cooperative-sticky converges to a complete and balanced assignment', () => {
   fc.assert(
     fc.property(topicsArbitrary, membersArbitrary, (topics, members) => {
       const assignment = settle(topics, members);
@@ -135,7 +135,7 @@ test('cooperative-sticky moves nothing when nothing changed', () => {
   );
 });
 
-test('cooperative-sticky: a member that leaves is the only reason for a move', () => {
+test('cooperative-sticky moves only the partitions of a member that leaves', () => {
   fc.assert(
     fc.property(
       topicsArbitrary,

@@ -30,7 +30,7 @@ export function assignorOf(chosen: AssignorName | OwnAssignor): Assignor | SlowA
   const own: Partial<OwnAssignor> | undefined = typeof chosen === 'object' ? (chosen ?? {}) : undefined;
   if (typeof own?.name === 'string' && own.name !== '' && typeof own.assign === 'function')
     return assignorFrom(chosen as OwnAssignor);
-  throw clientError('INVALID_ARGUMENT', `assignors: ${JSON.stringify(chosen)} is none`, {
-    hint: `There are ${Object.keys(ASSIGNORS).join(', ')}; one of your own has a \`name\` and a function \`assign\`.`,
+  throw clientError('INVALID_ARGUMENT', `invalid assignor ${JSON.stringify(chosen)}`, {
+    hint: `Use one of ${Object.keys(ASSIGNORS).join(', ')}, or an object with a \`name\` and an ` + '`assign` function.',
   });
 }

@@ -60,9 +60,9 @@ const squares = (texts: readonly string[]): number =>
   texts.reduce((sum, text) => sum + partitionsFrom(text).length ** 2, 0);
 
 for (const name of ['range', 'roundrobin', 'cooperative-sticky'] as const) {
-  test(`${name} decides as Java does`, () => {
+  test(`${name} matches the Java assignor`, () => {
     const cases = CASES.filter((golden) => golden.assignor === name);
-    assert.ok(cases.length > 10, 'there are cases');
+    assert.ok(cases.length > 10, 'the golden file has cases');
     for (const golden of cases) {
       const members = membersOf(golden);
       const assignment = assignorOf(name).assign(topicsOf(golden), members);
@@ -70,7 +70,7 @@ for (const name of ['range', 'roundrobin', 'cooperative-sticky'] as const) {
       const javas = golden.members.map((member) => member[6]);
       const alike = new Set(golden.members.map((member) => member[3])).size === 1;
       if (name === 'cooperative-sticky' && !alike) {
-        assert.ok(squares(ours) <= squares(javas), `${ours.join(' | ')} is as even as ${javas.join(' | ')}`);
+        assert.ok(squares(ours) <= squares(javas), `${ours.join(' | ')} is as balanced as ${javas.join(' | ')}`);
       } else {
         assert.deepEqual(ours, javas, JSON.stringify(golden));
       }

@@ -11,7 +11,7 @@ export class MemberRacks {
   readonly #members = new Map<string, string>();
   readonly #partitions = new Map<string, ReadonlySet<string>>();
   /** For each partition, the number of members in one of its replica racks. */
-  readonly #near = new Map<string, number>();
+  readonly #localMembers = new Map<string, number>();
 
   constructor(topics: GroupTopics, members: readonly MemberSubscription[]) {
     const perRack = new Map<string, number>();
@@ -28,9 +28,8 @@ export class MemberRacks {
         const distinct = new Set(racks);
         const key = partitionKey({ topic, partition });
         this.#partitions.set(key, distinct);
-        let near = 0;
-        for (const rack of distinct) near += perRack.get(rack) ?? 0;
-        this.#near.set(key, near);
+        let count = 0; for (const rack of distinct) count += perRack.get(rack) ?? 0;
+        this.#localMembers.set(key, count);
       }
     }
   }
@@ -51,8 +50,6 @@ export class MemberRacks {
 
   /** Sorts partitions by their number of rack-local members, fewest first. */
   hardestFirst(partitions: readonly TopicPartition[]): TopicPartition[] {
-    if (this.#near.size === 0) return [...partitions];
-    const near = (partition: TopicPartition): number => this.#near.get(partitionKey(partition)) ?? 0;
-    return partitions.toSorted((a, b) => near(a) - near(b));
+    if (this.#localMembers.size === 0) return [...partitions]; const count = (partition: TopicPartition): number => this.#localMembers.get(partitionKey(partition)) ?? 0; return partitions.toSorted((a, b) => count(a) - count(b));
   }
 }

@@ -25,7 +25,7 @@ const at = (topic: string, partition: number): TopicPartition => ({ topic, parti
 const assign = (own: OwnAssignor['assign']) =>
   assignorFrom({ name: 'mine', assign: own }).decide(TOPICS, MEMBERS);
 
-test('it sees topics with their sizes and members with their data, and may leave out members and partitions', async () => {
+test('passes partition counts and user data, and accepts a partial assignment', async () => {
   const assignment = await assign((topics, members) => {
     assert.deepEqual(
       [...topics],
@@ -46,12 +46,12 @@ test('it sees topics with their sizes and members with their data, and may leave
   );
 });
 
-test('what it may not do is refused in words', async () => {
+test('rejects invalid assignments with a descriptive error', async () => {
   const refusals: [RegExp, Record<string, TopicPartition[]>][] = [
-    [/mine gives partitions to c, which is no member/, { c: [] }],
-    [/mine gives pears-0 to a, which did not subscribe/, { a: [at('pears', 0)] }],
-    [/mine gives apples-2, which does not exist/, { a: [at('apples', 2)] }],
-    [/mine gives apples-0 to two members/, { a: [at('apples', 0)], bb: [at('apples', 0)] }],
+    [/mine assigned partitions to unknown member c/, { c: [] }],
+    [/mine assigned pears-0 to a, which did not subscribe/, { a: [at('pears', 0)] }],
+    [/mine assigned apples-2, which does not exist/, { a: [at('apples', 2)] }],
+    [/mine assigned apples-0 to two members/, { a: [at('apples', 0)], bb: [at('apples', 0)] }],
   ];
   for (const [message, answer] of refusals)
     await assert.rejects(

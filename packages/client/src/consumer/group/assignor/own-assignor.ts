@@ -77,14 +77,14 @@ async function assignBy(
   const given = new Set<string>();
   for (const [memberId, partitions] of assigned) {
     const mine = assignment.get(memberId);
-    if (mine === undefined) throw wrong(`gives partitions to ${memberId}, which is no member`);
+    if (mine === undefined) throw wrong(`assigned partitions to unknown member ${memberId}`);
     for (const { topic, partition } of partitions) {
       const place = `${topic}-${partition}`;
       if (subscribed.get(memberId)?.has(topic) !== true)
-        throw wrong(`gives ${place} to ${memberId}, which did not subscribe to the topic`);
+        throw wrong(`assigned ${place} to ${memberId}, which did not subscribe to the topic`);
       if (!Number.isInteger(partition) || partition < 0 || partition >= (sizes.get(topic) ?? 0))
-        throw wrong(`gives ${place}, which does not exist, to ${memberId}`);
-      if (given.has(place)) throw wrong(`gives ${place} to two members`);
+        throw wrong(`assigned ${place}, which does not exist, to ${memberId}`);
+      if (given.has(place)) throw wrong(`assigned ${place} to two members`);
       given.add(place);
       mine.push({ topic, partition });
     }

@@ -30,7 +30,7 @@ export type ClassicInput =
       readonly response: SyncGroupResponse;
     }
   | {
-      readonly type: 'heartbeat answered';
+      readonly type: 'heartbeat response';
       readonly request: HeartbeatRequest;
       readonly sentAt: number;
       readonly errorCode: number;
@@ -50,7 +50,7 @@ export type ClassicInput =
   | { readonly type: 'revoked'; readonly revocation: number }
   /** A commit by this member was rejected with a membership error. */
   | {
-      readonly type: 'commit refused';
+      readonly type: 'commit rejected';
       readonly errorCode: number;
       readonly memberId: string;
       readonly generation: number;

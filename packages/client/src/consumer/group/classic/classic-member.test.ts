@@ -91,7 +91,7 @@ class Story {
 
   alive(errorCode = 0): this {
     const { request } = this.#heartbeat!;
-    return this.in({ type: 'heartbeat answered', request, sentAt: this.now, errorCode });
+    return this.in({ type: 'heartbeat response', request, sentAt: this.now, errorCode });
   }
 
   /** Returns the transcript lines since the last call. */
@@ -148,13 +148,13 @@ const running = (options: Partial<GroupOptions> = {}): Story => {
   return story;
 };
 
-test('joins with the id that it is given; the assignment counts when sync and heartbeat are answered', () => {
+test('rejoins with the assigned member id and applies the assignment after the sync and heartbeat responses', () => {
   const story = new Story().in({ type: 'start', topics: ['apples'] });
   story.joined({ errorCode: ErrorCode.MEMBER_ID_REQUIRED, memberId: 'm' });
   story.joined({ generationId: 1 }).synced(at(0, 1)).tick().alive();
   assert.deepEqual(story.told(), [
-    "1000 -> Join '' has [] of -1: the consumer starts",
-    "1000 -> Join 'm' has [] of -1: the member id is known now",
+    '1000 -> Join \'\' has [] of -1: the consumer is starting',
+    '1000 -> Join \'m\' has [] of -1: the coordinator assigned a member id',
     '1000 -> Sync 1',
     '1000 -> Heartbeat 1',
     '1000 assigned apples-0 apples-1',
@@ -162,7 +162,7 @@ test('joins with the id that it is given; the assignment counts when sync and he
   ]);
 });
 
-test('partitions of topics that it did not subscribe to: of kafkajs`s leaders it takes the others, else it joins again', () => {
+test('ignores unsubscribed partitions from a KafkaJS leader, and otherwise rejoins', () => {
   const assigned = [...at(0), { topic: 'pears', partition: 0 }];
   const taken = (assignor: 'range' | 'RoundRobinAssigner'): string | undefined => {
     const story = new Story({ assignors: [assignor] }).in({ type: 'start', topics: ['apples'] });
@@ -176,7 +176,7 @@ test('partitions of topics that it did not subscribe to: of kafkajs`s leaders it
   );
 });
 
-test('cooperative: keeps what it owns, gives up what it is not assigned any more, joins again', () => {
+test('cooperative: keeps its partitions while joining, then revokes the moved ones and rejoins', () => {
   const story = running();
   story.tick().alive(ErrorCode.REBALANCE_IN_PROGRESS);
   story.joined({ generationId: 2 }).tick().alive().synced(at(1, 5));
@@ -191,11 +191,11 @@ test('cooperative: keeps what it owns, gives up what it is not assigned any more
   ]);
   story.now = 5000;
   assert.deepEqual(story.in({ type: 'revoked', revocation: 4 }).told(), [
-    "5000 -> Join 'm' has [apples-1 apples-5] of 2: partitions had to be given up",
+    '5000 -> Join \'m\' has [apples-1 apples-5] of 2: partitions were revoked',
   ]);
 });
 
-test('eager: gives up everything before it joins, and heartbeats meanwhile', () => {
+test('eager: revokes everything before joining and keeps sending heartbeats', () => {
   const story = running({ assignors: ['range'] });
   story.tick().alive(ErrorCode.REBALANCE_IN_PROGRESS).tick().alive(ErrorCode.REBALANCE_IN_PROGRESS);
   story.in({ type: 'revoked', revocation: 3 });
@@ -209,7 +209,7 @@ test('eager: gives up everything before it joins, and heartbeats meanwhile', () 
   ]);
 });
 
-test('a leader whose own assignor fails ends, and the others need not wait for its session to end', () => {
+test('leaves the group and fails when its custom assignor throws', () => {
   const story = new Story({ assignors: [{ name: 'by weight', assign: () => new Map() }] });
   story.in({ type: 'start', topics: ['apples'] });
   const member = newJoinGroupResponseMember({ memberId: 'm', metadata: APPLES });
@@ -221,7 +221,7 @@ test('a leader whose own assignor fails ends, and the others need not wait for i
   ]);
 });
 
-test('heartbeats go on while a JoinGroup waits for others; without an answer it is sent again, less and less often', () => {
+test('sends heartbeats during a pending JoinGroup and resends it at growing intervals', () => {
   const story = running();
   story.tick().alive(ErrorCode.REBALANCE_IN_PROGRESS).told();
   while (story.now < 40_000) {
@@ -237,13 +237,13 @@ test('heartbeats go on while a JoinGroup waits for others; without an answer it 
   );
 });
 
-test('a heartbeat of the old generation while joining: the answer is on its way for a second, then it was lost, and all with it', () => {
+test('waits one second for the JoinGroup response after ILLEGAL_GENERATION, then loses its partitions', () => {
   const story = running();
   story.tick().alive(ErrorCode.REBALANCE_IN_PROGRESS).told();
   story.alive(ErrorCode.ILLEGAL_GENERATION).tick();
   assert.deepEqual(story.told(), [
     '5000 lost apples-0 apples-1',
-    "5000 -> Join 'm' has [] of -1: the answer to the JoinGroup was lost",
+    '5000 -> Join \'m\' has [] of -1: the JoinGroup response was lost',
   ]);
   const intime = running();
   intime.tick().alive(ErrorCode.REBALANCE_IN_PROGRESS).told();
@@ -251,14 +251,14 @@ test('a heartbeat of the old generation while joining: the answer is on its way 
   assert.deepEqual(intime.told(), ['4000 -> Sync 2', '4000 -> Heartbeat 2', '4000 is running']);
 });
 
-test('a generation that was never heard of: what was claimed of the one before it is lost', () => {
+test('loses its partitions when it has skipped a generation', () => {
   const story = running();
   story.tick().alive(ErrorCode.REBALANCE_IN_PROGRESS).told();
   story.joined({ generationId: 3 });
   assert.deepEqual(story.told(), ['4000 lost apples-0 apples-1', '4000 -> Sync 3']);
 });
 
-test('a JoinGroup that does not get through for the rebalance time-out: what it claims is lost, though heartbeats are answered', () => {
+test('loses its partitions if JoinGroup exceeds the rebalance timeout, despite heartbeats', () => {
   const story = running({ rebalanceTimeout: 20_000 });
   while (story.now < 21_000) {
     story.tick();
@@ -270,7 +270,7 @@ test('a JoinGroup that does not get through for the rebalance time-out: what it 
   );
 });
 
-test('a SyncGroup whose connection breaks, or that gets no answer, is sent again as it was', () => {
+test('resends SyncGroup after a disconnect or a missing response', () => {
   const story = running();
   story.tick().alive(ErrorCode.REBALANCE_IN_PROGRESS).joined({ generationId: 2 }).tick().alive().told();
   const error = clientError('CONNECTION_FAILED', 'cut', { retriable: true });
@@ -279,24 +279,24 @@ test('a SyncGroup whose connection breaks, or that gets no answer, is sent again
   assert.deepEqual(story.told(), ['7000 -> Heartbeat 2', '8100 -> Sync 2', '8100 is running']);
 });
 
-test('no answer for the session time-out: everything is lost, and it joins anew', () => {
+test('loses its partitions and rejoins after the session timeout', () => {
   const story = running();
-  const error = clientError('TIMED_OUT', 'no answer', { retriable: true });
+  const error = clientError('TIMED_OUT', 'no response', { retriable: true });
   while (story.now < 11_000) story.tick().in({ type: 'heartbeat failed', error });
   assert.deepEqual(
     story.told().filter((line) => !line.endsWith('Heartbeat 1')),
     [
       '11000 lost apples-0 apples-1',
-      "11000 -> Join 'm' has [] of -1: no heartbeat was answered",
+      '11000 -> Join \'m\' has [] of -1: the session timed out',
       '11000 is rebalancing',
     ],
   );
 });
 
-test('thrown out: everything is lost; an unknown member asks for another id', () => {
+test('loses its partitions when fenced, and resets its id after UNKNOWN_MEMBER_ID', () => {
   for (const [errorCode, memberId, why] of [
-    [ErrorCode.ILLEGAL_GENERATION, 'm', 'the generation was an old one'],
-    [ErrorCode.UNKNOWN_MEMBER_ID, '', 'the coordinator did not know the member'],
+    [ErrorCode.ILLEGAL_GENERATION, 'm', 'the generation is stale'],
+    [ErrorCode.UNKNOWN_MEMBER_ID, '', 'the member id is unknown to the coordinator'],
   ] as const) {
     assert.deepEqual(running().tick().alive(errorCode).told().slice(1), [
       '4000 lost apples-0 apples-1',
@@ -306,7 +306,7 @@ test('thrown out: everything is lost; an unknown member asks for another id', ()
   }
 });
 
-test('a subscription that grows while the member joins is told once the assignment is there', () => {
+test('rejoins after the assignment if the subscription grew while joining', () => {
   const grows: readonly ((story: Story) => Story)[] = [
     (story) =>
       story
@@ -343,7 +343,7 @@ test('a subscription that grows while the member joins is told once the assignme
   }
 });
 
-test('fenced by another instance: failed, for good', () => {
+test('fails permanently on FENCED_INSTANCE_ID', () => {
   const story = running({ groupInstanceId: 'i' });
   assert.deepEqual(story.tick().alive(ErrorCode.FENCED_INSTANCE_ID).told().slice(1), [
     '4000 lost apples-0 apples-1',
@@ -353,13 +353,13 @@ test('fenced by another instance: failed, for good', () => {
   assert.equal(story.member.due, Infinity);
 });
 
-test('the coordinator moved: asks for it and goes on', () => {
+test('rediscovers the coordinator after NOT_COORDINATOR', () => {
   const story = running();
   story.tick().alive(ErrorCode.NOT_COORDINATOR).tick().alive();
   assert.deepEqual(story.told(), ['4000 -> Heartbeat 1', '4000 coordinator moved', '4100 -> Heartbeat 1']);
 });
 
-test('a leader assigns, watches the topics, and calls for a rebalance when they change', () => {
+test('as the leader, assigns partitions and rejoins when the topics change', () => {
   const story = new Story().in({ type: 'start', topics: ['apples'] });
   const members = ['m', 'n'].map((memberId) =>
     newJoinGroupResponseMember({
@@ -386,7 +386,7 @@ test('a leader assigns, watches the topics, and calls for a rebalance when they 
   ]);
 });
 
-test('a join that is refused for now is tried again, and told as stalled when it goes on', () => {
+test('retries a retriable join error and reports stalled after three failures', () => {
   const story = new Story().in({ type: 'start', topics: ['apples'] });
   for (let tries = 0; tries < 3; tries++) {
     story.joined({ errorCode: ErrorCode.COORDINATOR_LOAD_IN_PROGRESS }).tick();
@@ -399,7 +399,7 @@ test('a join that is refused for now is tried again, and told as stalled when it
   assert.deepEqual(story.told(), ['1300 is failed INCONSISTENT_GROUP_PROTOCOL']);
 });
 
-test('leaves with a reason; a static member keeps its place', () => {
+test('sends LeaveGroup with a reason unless it is static or notify is false', () => {
   assert.deepEqual(running().in({ type: 'leave', tell: true }).told(), [
     '1000 -> Leave m: the consumer is being closed',
     '1000 is left',

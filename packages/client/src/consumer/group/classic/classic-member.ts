@@ -53,7 +53,7 @@ import { ToldTopics } from './told-topics.ts';
 type Phase =
   | 'idle'
   | 'waiting'
-  | 'giving up'
+  | 'revoking'
   | 'joining'
   | 'finding topics'
   | 'syncing'
@@ -77,7 +77,7 @@ export class ClassicMember {
   readonly #topics = new ToldTopics();
   #memberId = '';
   #generation = -1;
-  #reason = 'the consumer starts';
+  #reason = 'the consumer is starting';
   /** Set while this member is the group leader. */
   #leadership: Leadership | undefined;
   #syncRequest: SyncGroupRequest | undefined;
@@ -170,7 +170,7 @@ export class ClassicMember {
       case 'failed':
         if (this.#entry.answered(input.attempt)) this.#requestFailed(input.error);
         break;
-      case 'heartbeat answered':
+      case 'heartbeat response':
         if (input.request.memberId === this.#memberId && input.request.generationId === this.#generation) {
           this.#session.ended();
           this.#heartbeatAnswered(input.errorCode, input.sentAt);
@@ -185,7 +185,7 @@ export class ClassicMember {
       case 'revoked':
         if (this.ownership.revoked(input.revocation)) this.#gaveUp();
         break;
-      case 'commit refused':
+      case 'commit rejected':
         if (input.memberId === this.#memberId && input.generation === this.#generation) {
           // Pass 0 as `sentAt`, because a commit does not extend the session.
           if (input.errorCode !== ErrorCode.REBALANCE_IN_PROGRESS)
@@ -203,7 +203,7 @@ export class ClassicMember {
   #tick(): void {
     if (this.#now >= this.#session.end) {
       this.#forgetGeneration();
-      if (this.#phase !== 'joining' && this.#phase !== 'waiting') this.#rejoin('no heartbeat was answered');
+      if (this.#phase !== 'joining' && this.#phase !== 'waiting') this.#rejoin('the session timed out');
     }
     if (this.#now >= this.ownership.deadline) {
       this.#effects.push(...this.ownership.expire(this.#now));
@@ -214,7 +214,7 @@ export class ClassicMember {
       if (this.#phase === 'syncing' && this.#entry.doubted) this.#rejoin('the group is rebalancing');
       else if (this.#phase === 'syncing') this.#sendSync();
       // The group has moved past this member's generation, so the next leader would reassign its partitions.
-      else if (this.#entry.doubted) this.#thrownOut('the answer to the JoinGroup was lost');
+      else if (this.#entry.doubted) this.#thrownOut('the JoinGroup response was lost');
       else this.#join();
     }
     if (this.#session.beat(this.#now)) {
@@ -243,11 +243,11 @@ export class ClassicMember {
         ...this.ownership.revoke(giveUp, this.#session.calmAt + this.#options.rebalanceTimeout),
       );
     }
-    this.#phase = 'giving up';
+    this.#phase = 'revoking';
   }
 
   #gaveUp(): void {
-    if (this.#phase === 'giving up') this.#rejoin(this.#reason);
+    if (this.#phase === 'revoking') this.#rejoin(this.#reason);
   }
 
   #join(): void {
@@ -274,7 +274,7 @@ export class ClassicMember {
   #joined(response: JoinGroupResponse, sentAt: number): void {
     if (response.errorCode === ErrorCode.MEMBER_ID_REQUIRED) {
       this.#memberId = response.memberId;
-      this.#rejoin('the member id is known now');
+      this.#rejoin('the coordinator assigned a member id');
       return;
     }
     if (response.errorCode !== ErrorCode.NONE) {
@@ -332,16 +332,15 @@ export class ClassicMember {
     if (this.#synced === undefined || !this.#session.proven) return;
     const { response, sentAt } = this.#synced;
     this.#synced = undefined;
-    const told = assignedBy(response, this.#assignor.name);
-    if (told === undefined) {
+    const received = assignedBy(response, this.#assignor.name);
+    if (received === undefined) {
       this.#fail(groupError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL, this.#options.groupId, { fatal: true }));
       return;
     }
     // Rejoining would yield the same assignment forever. Ignore unsubscribed partitions, as KafkaJS does.
     const partitions =
       this.#assignor.ignoresSubscriptions === true
-        ? told.filter((partition) => this.#topics.has(partition))
-        : told;
+        ? received.filter((partition) => this.#topics.has(partition)) : received;
     if (!partitions.every((partition) => this.#topics.has(partition))) {
       // The assignment was computed for an earlier subscription.
       this.#reason = 'the assignment does not match the subscription';
@@ -356,8 +355,8 @@ export class ClassicMember {
     const gone = owned.minus(assigned);
     this.#effects.push(...this.ownership.assign(assigned.minus(owned)));
     if (gone.length > 0) {
-      this.#reason = 'partitions had to be given up';
-      this.#phase = 'giving up';
+      this.#reason = 'partitions were revoked';
+      this.#phase = 'revoking';
       this.#effects.push(...this.ownership.revoke(gone, sentAt + this.#options.rebalanceTimeout));
     } else if (this.#topics.changed) {
       this.#rejoin('the subscription has changed');
@@ -374,7 +373,7 @@ export class ClassicMember {
     this.#reason = reason ?? this.#reason;
     if (forgets === 'id') this.#memberId = '';
     if (forgets !== 'nothing') this.#forgetGeneration();
-    if (joins === 'at once') this.#rejoin(this.#reason);
+    if (joins === 'immediately') this.#rejoin(this.#reason);
     else if (joins === 'later') this.#joinLater(error.message);
     else this.#fail(error);
   }
@@ -417,7 +416,7 @@ export class ClassicMember {
       case ErrorCode.ILLEGAL_GENERATION:
         // The group may have just advanced its generation, with the JoinGroup response still in transit.
         if (this.#phase === 'joining') this.#entry.doubt(this.#now);
-        else this.#thrownOut('the generation was an old one');
+        else this.#thrownOut('the generation is stale');
         break;
       case ErrorCode.UNKNOWN_MEMBER_ID:
         if (this.#phase === 'joining') {
@@ -425,7 +424,7 @@ export class ClassicMember {
           this.#entry.doubt(this.#now);
         } else {
           this.#memberId = '';
-          this.#thrownOut('the coordinator did not know the member');
+          this.#thrownOut('the member id is unknown to the coordinator');
         }
         break;
       default:
@@ -483,7 +482,7 @@ export class ClassicMember {
     else if (this.#entry.failures.count >= STALLED_AFTER) {
       this.#say({
         state: 'stalled',
-        why: `the group ${this.#options.groupId} could not be joined, ${STALLED_AFTER} times in a row: ${this.#entry.failures.why}`,
+        why: `could not join group ${this.#options.groupId} after ${STALLED_AFTER} attempts: ` + `${this.#entry.failures.why}`,
       });
     } else this.#say({ state: this.#everStable ? 'rebalancing' : 'joining' });
   }

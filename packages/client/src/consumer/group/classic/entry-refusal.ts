@@ -13,7 +13,7 @@ import { mayRetry } from '../group-errors.ts';
 
 export interface EntryRefusal {
   readonly forgets: 'id' | 'generation' | 'nothing';
-  readonly joins: 'at once' | 'later' | 'never';
+  readonly joins: 'immediately' | 'later' | 'never';
   /** The reason for the next JoinGroup. Undefined keeps the previous one. */
   readonly reason?: string;
 }
@@ -21,11 +21,11 @@ export interface EntryRefusal {
 export function entryRefusal(code: number): EntryRefusal {
   switch (code) {
     case ErrorCode.UNKNOWN_MEMBER_ID:
-      return { forgets: 'id', joins: 'later', reason: 'the coordinator did not know the member' };
+      return { forgets: 'id', joins: 'later', reason: 'the member id is unknown to the coordinator' };
     case ErrorCode.ILLEGAL_GENERATION:
-      return { forgets: 'generation', joins: 'later', reason: 'the generation was an old one' };
+      return { forgets: 'generation', joins: 'later', reason: 'the generation is stale' };
     case ErrorCode.REBALANCE_IN_PROGRESS:
-      return { forgets: 'nothing', joins: 'at once', reason: 'the group began to rebalance again' };
+      return { forgets: 'nothing', joins: 'immediately', reason: 'the group started another rebalance' };
     // During a rolling upgrade, the coordinator may support this version on a later attempt.
     case ErrorCode.UNSUPPORTED_VERSION:
       return { forgets: 'nothing', joins: 'later' };

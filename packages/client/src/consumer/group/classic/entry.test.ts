@@ -7,7 +7,7 @@ import { Entry } from './entry.ts';
 
 const entry = (): Entry => new Entry((failures) => 100 * failures);
 
-test('without an answer it is sent again after 4, 8, 16, 30 and again 30 s', () => {
+test('resends after 4, 8, 16, 30 and 30 s without a response', () => {
   const under = entry();
   const times = [0];
   under.send(0, true);
@@ -18,7 +18,7 @@ test('without an answer it is sent again after 4, 8, 16, 30 and again 30 s', () 
   assert.deepEqual(times, [0, 4_000, 12_000, 28_000, 58_000, 88_000, 118_000]);
 });
 
-test('an answer counts for the last attempt only, and patience begins anew after it', () => {
+test('accepts only the latest attempt\'s response, and then resets the resend delay', () => {
   const under = entry();
   const first = under.send(0, true);
   const second = under.send(4_000, true);
@@ -30,7 +30,7 @@ test('an answer counts for the last attempt only, and patience begins anew after
   assert.equal(under.due, 24_000);
 });
 
-test('doubt leaves one more second, and never makes the wait longer', () => {
+test('markOverdue() allows one more second and never extends the wait', () => {
   const under = entry();
   under.send(0, true);
   under.doubt(500);
@@ -41,13 +41,13 @@ test('doubt leaves one more second, and never makes the wait longer', () => {
   assert.equal(under.due, Infinity);
 });
 
-test('what cannot be held back is not sent again for want of an answer', () => {
+test('does not resend a request that the coordinator cannot delay', () => {
   const under = entry();
   under.send(0, false);
   assert.equal(under.due, Infinity);
 });
 
-test('the back-off grows with failures, and begins anew once the coordinator has answered anything', () => {
+test('grows the backoff with failures and resets it on any coordinator response', () => {
   const under = entry();
   const waits = [1, 2, 3].map(() => {
     under.later(1_000, 'cut');

@@ -54,7 +54,7 @@ export class Leadership {
     this.#sizes = sizesOf(topics);
     if (this.#skip) return [];
     if ('assign' in assignor) return [...assignor.assign(topics, this.#members)];
-    assert(decided !== undefined, 'a slow assignor decides before');
+    assert(decided !== undefined, 'an asynchronous assignor runs before assign()');
     return [...decided];
   }
 

@@ -74,7 +74,7 @@ function coordinate(cluster: ScriptedCluster, syncing: () => Promise<void>): voi
     .on({ request: leaveGroupRequest, response: leaveGroupResponse }, () => newLeaveGroupResponse());
 }
 
-test('a topic that grows between the assignment and its answer is noticed by the leader at once', () =>
+test('the leader immediately detects a partition that was added during SyncGroup', () =>
   inEachWorld(async (world) => {
     const cluster = new ScriptedCluster(world);
     cluster.topic('t', [{ leader: 1, epoch: 0 }]);
@@ -110,7 +110,7 @@ test('a topic that grows between the assignment and its answer is noticed by the
     await client.close();
   }));
 
-test('a leader with a topic that is missing does not ask for it without end, and reads it once there', () =>
+test('the leader polls for a missing topic at a low rate and assigns it once it exists', () =>
   inEachWorld(async (world) => {
     const cluster = new ScriptedCluster(world);
     cluster.topic('t', [{ leader: 1, epoch: 0 }]);
@@ -139,7 +139,7 @@ test('a leader with a topic that is missing does not ask for it without end, and
     await client.close();
   }));
 
-test('a consumer that is closed without leaving sends no heartbeat any more, and keeps no process alive', () =>
+test('a consumer closed with leave: false stops its heartbeats and timers', () =>
   inEachWorld(async (world) => {
     const cluster = new ScriptedCluster(world);
     cluster.topic('t', [{ leader: 1, epoch: 0 }]);

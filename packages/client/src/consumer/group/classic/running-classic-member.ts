@@ -93,7 +93,7 @@ export class RunningClassicMember implements Member {
   }
 
   commitRefused(errorCode: number, { memberId, generationId }: GroupMetadata): void {
-    this.#runner.dispatch({ type: 'commit refused', errorCode, memberId, generation: generationId });
+    this.#runner.dispatch({ type: 'commit rejected', errorCode, memberId, generation: generationId });
   }
 
   async leave(tell: boolean): Promise<void> {
@@ -185,7 +185,7 @@ export class RunningClassicMember implements Member {
       { request: heartbeatRequest, response: heartbeatResponse },
       request,
       { ...heartbeatPatience(this.#options), ...this.#minVersion(STATIC_OTHERS) },
-      ({ errorCode }) => this.#runner.dispatch({ type: 'heartbeat answered', request, sentAt, errorCode }),
+      ({ errorCode }) => this.#runner.dispatch({ type: 'heartbeat response', request, sentAt, errorCode }),
       (error) => this.#runner.dispatch({ type: 'heartbeat failed', error }),
     );
   }

@@ -25,7 +25,7 @@ export type EpochInput =
   | { readonly type: 'metadata' }
   /** A commit by this member was rejected with a membership error. */
   | {
-      readonly type: 'commit refused';
+      readonly type: 'commit rejected';
       readonly errorCode: number;
       readonly memberId: string;
       readonly generation: number;
@@ -45,5 +45,5 @@ export type EpochEffect =
   | { readonly type: 'refresh metadata' }
   | { readonly type: 'coordinator moved' }
   /** The brokers do not allow this protocol for the group. */
-  | { readonly type: 'not possible'; readonly error: KafkaError }
+  | { readonly type: 'unsupported'; readonly error: KafkaError }
   | { readonly type: 'state'; readonly state: MembershipState };

@@ -28,7 +28,7 @@ const NAMES = new Map([
   [2, 'pears'],
 ]);
 
-const idOf = (first: number): Uint8Array =>
+const makeTopicId = (first: number): Uint8Array =>
   Uint8Array.from({ length: 16 }, (_, at) => (at === 0 ? first : 0));
 
 class Story {
@@ -45,7 +45,7 @@ class Story {
         nameOf: (id) => NAMES.get(id[0]!),
         idOf: (name) => {
           const [id] = NAMES.entries().find(([, known]) => known === name) ?? [];
-          return id === undefined ? undefined : idOf(id);
+          return id === undefined ? undefined : makeTopicId(id);
         },
       },
       () => 100,
@@ -73,7 +73,7 @@ class Story {
         ? null
         : {
             topicPartitions: Object.entries(assigned).map(([id, partitions]) => ({
-              topicId: idOf(Number(id)),
+              topicId: makeTopicId(Number(id)),
               partitions,
             })),
           };
@@ -110,8 +110,8 @@ class Story {
         return `revoke#${effect.revocation} until ${effect.deadline} ${effect.partitions.map((at) => `${at.topic}-${at.partition}`).join(' ')}`;
       case 'state':
         return `is ${effect.state.state}`;
-      case 'not possible':
-        return `not possible: ${effect.error.code}`;
+      case 'unsupported':
+        return `unsupported: ${effect.error.code}`;
       default:
         return effect.type;
     }
@@ -133,7 +133,7 @@ const calm = (options: Partial<GroupOptions> = {}): Story => {
   return story;
 };
 
-test('joins, takes what it is assigned and reports it at once', () => {
+test('joins, applies its assignment and reports it immediately', () => {
   assert.deepEqual(joined().lines, [
     '1000 -> epoch 0 wants apples,pears has []',
     '1000 assigned apples-0 apples-1',
@@ -142,7 +142,7 @@ test('joins, takes what it is assigned and reports it at once', () => {
   ]);
 });
 
-test('after a change the next heartbeats follow soon, then at the interval of the coordinator', () => {
+test('sends fast heartbeats after a change, then returns to the coordinator\'s interval', () => {
   const story = joined();
   const times: number[] = [];
   for (let beats = 0; beats < 9; beats++) {
@@ -153,7 +153,7 @@ test('after a change the next heartbeats follow soon, then at the interval of th
   assert.deepEqual(times, [1_100, 1_300, 1_700, 2_500, 4_100, 7_300, 12_300, 12_400, 12_600]);
 });
 
-test('gives up before it reports, and heartbeats meanwhile', () => {
+test('reports a partition until its revocation completes', () => {
   const story = calm();
   story
     .tick()
@@ -177,7 +177,7 @@ test('gives up before it reports, and heartbeats meanwhile', () => {
   ]);
 });
 
-test('what is not given up in time is lost', () => {
+test('loses a partition whose revocation times out', () => {
   const story = calm()
     .tick()
     .answer({ memberEpoch: 2 }, { 1: [0] })
@@ -191,7 +191,7 @@ test('what is not given up in time is lost', () => {
   );
 });
 
-test('fenced: everything is lost, and it joins anew', () => {
+test('loses its partitions and rejoins when fenced', () => {
   for (const errorCode of [ErrorCode.FENCED_MEMBER_EPOCH, ErrorCode.UNKNOWN_MEMBER_ID]) {
     const story = calm();
     story.tick().answer({ errorCode }).tick();
@@ -204,9 +204,9 @@ test('fenced: everything is lost, and it joins anew', () => {
   }
 });
 
-test('no answer: the next heartbeat says everything; for the session time-out: everything is lost', () => {
+test('sends all fields after a failed heartbeat, and loses its partitions at the session timeout', () => {
   const story = calm();
-  const error = clientError('TIMED_OUT', 'no answer', { retriable: true });
+  const error = clientError('TIMED_OUT', 'no response', { retriable: true });
   story.tick().in({ type: 'failed', attempt: story.attempt, error }).tick();
   assert.deepEqual(story.lines, ['12300 -> epoch 1', '12400 -> epoch 1 wants apples,pears has [1:0,1]']);
   story.lines.length = 0;
@@ -218,7 +218,7 @@ test('no answer: the next heartbeat says everything; for the session time-out: e
   ]);
 });
 
-test('a topic whose name is not known is taken when it is', () => {
+test('assigns a topic once its id resolves to a name', () => {
   const story = new Story().in({ type: 'start', topics: ['plums'] }).answer({ memberEpoch: 1 }, { 3: [0] });
   NAMES.set(3, 'plums');
   story.in({ type: 'metadata' });
@@ -230,7 +230,7 @@ test('a topic whose name is not known is taken when it is', () => {
   ]);
 });
 
-test('a topic that is made again under its name is another one: the old partitions are lost, not given up', () => {
+test('loses the partitions of a recreated topic instead of revoking them', () => {
   const story = calm();
   NAMES.delete(1);
   NAMES.set(9, 'apples');
@@ -250,7 +250,7 @@ test('a topic that is made again under its name is another one: the old partitio
   ]);
 });
 
-test('another member has the instance id: it waits, and says why', () => {
+test('reports stalled and retries on UNRELEASED_INSTANCE_ID', () => {
   const story = new Story({ groupInstanceId: 'i' }).in({ type: 'start', topics: ['apples'] });
   story.answer({ errorCode: ErrorCode.UNRELEASED_INSTANCE_ID }).tick().answer({ memberEpoch: 4 }, {});
   assert.deepEqual(story.lines.slice(1), [
@@ -260,19 +260,19 @@ test('another member has the instance id: it waits, and says why', () => {
   ]);
 });
 
-test('a group that the brokers will not have in this protocol', () => {
+test('reports the protocol as unsupported on GROUP_ID_NOT_FOUND', () => {
   const story = new Story().in({ type: 'start', topics: ['apples'] });
   story.answer({ errorCode: ErrorCode.GROUP_ID_NOT_FOUND });
-  assert.deepEqual(story.lines.slice(1), ['1000 not possible: GROUP_ID_NOT_FOUND']);
+  assert.deepEqual(story.lines.slice(1), ['1000 unsupported: GROUP_ID_NOT_FOUND']);
 });
 
-test('brokers that have the requests, and the protocol switched off', () => {
+test('reports the protocol as unsupported when the brokers have it disabled', () => {
   const story = new Story().in({ type: 'start', topics: ['apples'] });
   story.answer({ errorCode: ErrorCode.UNSUPPORTED_VERSION });
-  assert.deepEqual(story.lines.slice(1), ['1000 not possible: UNSUPPORTED_BY_BROKER']);
+  assert.deepEqual(story.lines.slice(1), ['1000 unsupported: UNSUPPORTED_BY_BROKER']);
 });
 
-test('leaves: a static member keeps its place', () => {
+test('leaves with epoch -1, or -2 as a static member', () => {
   assert.deepEqual(joined().in({ type: 'leave', tell: true }).lines.slice(-2), [
     '1000 -> epoch -1',
     '1000 is left',

@@ -162,7 +162,7 @@ export class EpochMember {
       case 'metadata':
         if (this.#phase === 'member') this.#reconcile(this.#now);
         break;
-      case 'commit refused':
+      case 'commit rejected':
         if (input.generation === this.#epoch && input.errorCode !== ErrorCode.STALE_MEMBER_EPOCH)
           this.#fenced();
         else this.#heartbeatAt = Math.min(this.#heartbeatAt, this.#now);
@@ -379,16 +379,16 @@ export class EpochMember {
 
   /** Brokers have the API since Kafka 3.7, but the protocol must be enabled as a cluster feature. */
   #switchedOff(cause: KafkaError): KafkaError {
-    return clientError('UNSUPPORTED_BY_BROKER', 'the brokers have the consumer protocol switched off', {
+    return clientError('UNSUPPORTED_BY_BROKER', 'the consumer protocol is disabled on the brokers', {
       group: this.#options.groupId,
       cause,
-      hint: "It takes Kafka 4.0 or later with the feature group.version: use protocol 'classic' or 'auto' until then.",
+      hint: 'It requires Kafka 4.0 or later with the group.version feature. Until then, use protocol ' + '\'classic\' or \'auto\'.',
     });
   }
 
   #impossible(error: KafkaError): void {
     this.#end('left');
-    this.#effects.push({ type: 'not possible', error });
+    this.#effects.push({ type: 'unsupported', error });
   }
 
   #fail(error: KafkaError): void {
@@ -407,7 +407,7 @@ export class EpochMember {
     if (this.#phase === 'left' || this.#phase === 'failed') return;
     if (this.#why !== undefined) this.#say({ state: 'stalled', why: this.#why.message, error: this.#why });
     else if (this.#failures >= STALLED_AFTER) {
-      const why = `the group ${this.#options.groupId} cannot be reached, ${STALLED_AFTER} times in a row: ${this.#failure}`;
+      const why = `could not reach the coordinator of group ${this.#options.groupId} after ${STALLED_AFTER} ` + `attempts: ${this.#failure}`;
       this.#say({ state: 'stalled', why });
     } else if (this.#phase === 'joining') this.#say({ state: this.#everMember ? 'rebalancing' : 'joining' });
     else this.#say({ state: this.ownership.revoking ? 'rebalancing' : 'running' });

@@ -85,7 +85,7 @@ export class RunningEpochMember implements Member {
   }
 
   commitRefused(errorCode: number, { memberId, generationId }: GroupMetadata): void {
-    this.#runner.dispatch({ type: 'commit refused', errorCode, memberId, generation: generationId });
+    this.#runner.dispatch({ type: 'commit rejected', errorCode, memberId, generation: generationId });
   }
 
   async leave(tell: boolean): Promise<void> {
@@ -104,12 +104,12 @@ export class RunningEpochMember implements Member {
         this.#left = this.#requests.sendLast(CONSUMER_GROUP_HEARTBEAT, effect.request);
         break;
       case 'refresh metadata':
-        this.#cluster.refreshMetadata('an assignment has a topic that is not known').catch(() => {});
+        this.#cluster.refreshMetadata('the assignment has an unknown topic id').catch(() => {});
         break;
       case 'coordinator moved':
         this.#cluster.coordinatorMoved('group', this.#options.groupId);
         break;
-      case 'not possible':
+      case 'unsupported':
         this.#forget();
         this.#runner.stop();
         this.#notPossible(effect.error);

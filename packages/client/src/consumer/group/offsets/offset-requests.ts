@@ -182,7 +182,7 @@ function checkMentioned(asked: readonly TopicPartition[], answered: readonly Top
   const mentioned = new Set(answered.map(({ topic, partition }) => `${partition} ${topic}`));
   for (const { topic, partition } of asked) {
     if (mentioned.has(`${partition} ${topic}`)) continue;
-    throw clientError('PROTOCOL_ERROR', 'the coordinator does not mention the partition in its answer', {
+    throw clientError('PROTOCOL_ERROR', 'the coordinator\'s response omits the partition', {
       topic,
       partition,
     });

@@ -42,8 +42,8 @@ const committed = ({ topics }: OffsetCommitRequest, partitions: readonly number[
 
 const silent = { name: 'KafkaError', code: 'PROTOCOL_ERROR', topic: 't', partition: 1 };
 
-void describe('an answer of the coordinator', () => {
-  void it('that is silent about a partition is an error, not a commit and not the lack of one', () =>
+void describe('a coordinator response', () => {
+  void it('that omits a partition fails both commit and fetch', () =>
     inEachWorld(async (world) => {
       const cluster = new ScriptedCluster(world);
       cluster.topic('t', [
@@ -93,7 +93,7 @@ void describe('an answer of the coordinator', () => {
 });
 
 void describe('a commit', () => {
-  void it('outlasts a coordinator that is silent for longer than a lease, though single requests are given up soon', () =>
+  void it('keeps retrying for 30 s while the coordinator is unresponsive, despite a short requestTimeout', () =>
     inEachWorld(async (world) => {
       const { clock } = world.scheduler;
       const cluster = new ScriptedCluster(world);

@@ -270,7 +270,7 @@ export class GroupOffsets implements OffsetStore {
         throw brokerError(ErrorCode.UNKNOWN_TOPIC_ID, {
           topic,
           group: this.#groupId,
-          message: 'the topic was deleted and made anew: offsets of the old one are not committed',
+          message: 'the topic was deleted and recreated, so its old offsets were not committed',
           retriable: false,
         });
       }
